@@ -30,7 +30,7 @@ struct BackendReplacement {
     /// move, waits without a timeout until the other replicas no longer need that data.
     /// - Throws: `StorageError` if the directory is in use or was converted, the new backend cannot be opened here, or
     ///   the old data cannot be moved; `CancellationError`.
-    func prepare() async throws {
+    func setAsideDataIfNeeded() async throws {
         let (path, type) = (configuration.backend.path, configuration.backend.type)
         let previousBackendName = try setup.storedBackendIfDifferent()?.name
         // An earlier process may have been interrupted while it moved the data aside. Opening the directory would then
@@ -88,16 +88,17 @@ struct BackendReplacement {
     private func awaitOtherReplicas(reportObstacle: (String) -> Void, sleepBetweenPolls: () async throws -> Void)
         async throws
     {
-        let configured = cluster.controlAddresses.map(\.description)
+        let configuredAddresses = cluster.controlAddresses.map(\.description)
         let savedAddresses = try KnownPeers(dataDirectory: configuration.backend.path).controlAddresses()
-        let addresses = try (configured + savedAddresses.filter { !configured.contains($0) }).map {
+        let addresses = try (configuredAddresses + savedAddresses.filter { !configuredAddresses.contains($0) }).map {
             try ServerAddress("\(security.scheme)://\($0)")
         }
         let directory = configuration.backend.path
-        let id = try SavedIdentifier(clusterIDIn: directory).read() ?? Enrollment.read(in: directory)?.ticket.cluster
+        let clusterID =
+            try SavedIdentifier(clusterIDIn: directory).read() ?? Enrollment.read(in: directory)?.ticket.cluster
         let transport = Transport(Access(tlsSettings: security.certificates?.client, token: nil))
         try await BackendReplacement.awaitOtherReplicas(
-            clearFor: confirmationPeriod, now: { .now }, obstacle: { await obstacle(transport, addresses, id) },
+            clearFor: confirmationPeriod, now: { .now }, obstacle: { await obstacle(transport, addresses, clusterID) },
             reportObstacle: reportObstacle,
             sleepBetweenPolls: sleepBetweenPolls)
     }

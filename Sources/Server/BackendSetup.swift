@@ -69,7 +69,7 @@ struct BackendSetup: Sendable {
     }
 
     /// Returns the files at the top level of the data directory that belong to the backend that wrote the data.
-    func storedFiles() throws(StorageError) -> BackendFiles {
+    func storedBackendFiles() throws(StorageError) -> BackendFiles {
         let path = DataDirectory.canonicalPath(of: configuration.path)
         // Ignore an unreadable marker: the data may be about to be moved aside because it is corrupt.
         if let marker = try? FolderMarker.type(of: path) { return BackendRegistry.files(marker: marker, in: factories) }
@@ -81,13 +81,13 @@ struct BackendSetup: Sendable {
     /// Checks that the configured backend's files would not conflict with the unrelated files that `setAside` leaves in
     /// the data directory.
     func checkFileConflictsAfterSettingAside() throws(StorageError) {
-        try ForeignEntries(in: configuration.path, besides: storedFiles())
+        try ForeignEntries(in: configuration.path, backendFiles: storedBackendFiles())
             .requireNoNameConflicts(for: BackendRegistry.files(marker: configuredSelection().marker, in: factories))
     }
 
     /// Moves the data into a subdirectory, and returns its path. See `DataDirectory.setAside`.
     func setAside() throws(StorageError) -> String {
-        try DataDirectory.setAside(configuration.path, files: storedFiles())
+        try DataDirectory.setAside(configuration.path, files: storedBackendFiles())
     }
 
     /// Whether the backend is durable with the selected options. Returns `true` if that is unknown until the backend is

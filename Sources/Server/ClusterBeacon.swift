@@ -38,8 +38,8 @@ final class ClusterBeacon: ControllerLink {
     }
 
     func heartbeat(_ heartbeat: Heartbeat) async throws -> HeartbeatReply {
-        let addresses: [String] = receivers(of: heartbeat).compactMap(\.controlAddress)
-        if !addresses.isEmpty, claimSendSlot() {
+        let addresses: [String] = copyReceivers(of: heartbeat).compactMap(\.controlAddress)
+        if !addresses.isEmpty, claimTurnToSend() {
             var copy: Heartbeat = heartbeat
             (copy.audit, copy.holdings) = (nil, nil)
             for address in addresses.shuffled().prefix(Self.maximumReceivers) {
@@ -56,8 +56,8 @@ final class ClusterBeacon: ControllerLink {
         return try await base.heartbeat(annotatedHeartbeat)
     }
 
-    private func receivers(of heartbeat: Heartbeat) -> [NodeInfo] {
-        let status: SystemStatus = base.directory.status
+    private func copyReceivers(of heartbeat: Heartbeat) -> [NodeInfo] {
+        let status: SystemStatus = base.addressBook.status
         guard let map = status.map, map.system != nil, heartbeat.isCopy != true else { return [] }
         // Every node contacts the dropped nodes, because a dropped node trusts only the nodes in the cluster map that
         // it had before it was dropped.
@@ -69,7 +69,7 @@ final class ClusterBeacon: ControllerLink {
     }
 
     /// Returns whether copies may be sent now. If so, the next copies must wait for `minSendInterval`.
-    private func claimSendSlot() -> Bool {
+    private func claimTurnToSend() -> Bool {
         let now = ContinuousClock.now
         return nextSendAt.locked { due in
             guard now >= due else { return false }

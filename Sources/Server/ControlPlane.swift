@@ -16,7 +16,7 @@ import Synchronization
 final class ControlPlane: Sendable {
     private let cluster: ClusterConfiguration
     private let node: NodeConfiguration
-    private let addressBook: ControllerDirectory
+    private let addressBook: ControllerAddressBook
     private let mayCreateCluster: Bool
     private let settings: ControllerSettings
     let rolloutGate: RolloutGate
@@ -38,8 +38,9 @@ final class ControlPlane: Sendable {
         // the last to the first, whereas an application that embeds the node (`host`) may be deployed in any order.
         let precedingNodes: [NodeConfiguration] = cluster.nodes.prefix { $0.name != node.name }
         rolloutGate = RolloutGate(
-            nextNode: host == nil ? precedingNodes.last?.name : Rollout.anyNode, heartbeatInterval: cluster.heartbeat)
-        addressBook = ControllerDirectory(
+            nextNode: host == nil ? precedingNodes.last?.name : RolloutQuery.anyNode,
+            heartbeatInterval: cluster.heartbeat)
+        addressBook = ControllerAddressBook(
             localAddress: node.control?.advertise.description,
             separateControllerAddress: cluster.controller?.advertise.description,
             configuredAddresses: cluster.nodes.compactMap { $0.control?.advertise.description } + savedAddresses,
@@ -50,7 +51,7 @@ final class ControlPlane: Sendable {
     /// Creates the link that sends heartbeats to the active controller.
     /// - Parameter template: the link that is copied for each controller address.
     func makeLink(_ template: HTTPControllerLink) -> any ControllerLink {
-        let failover = FailoverControllerLink(directory: addressBook) { [self] address in
+        let failover = FailoverControllerLink(addressBook: addressBook) { [self] address in
             var link = template
             link.address = address
             if address == addressBook.localAddress { link.localController = embeddedController.locked { $0 } }
@@ -70,12 +71,12 @@ final class ControlPlane: Sendable {
         addressBook.attach(runningNode.systemPartition)
         guard let port = node.control else { return [] }
         let controller = EmbeddedController(
-            name: node.name, settings: settings, mayCreateCluster: mayCreateCluster,
+            name: node.name, settings: settings, isFounder: mayCreateCluster,
             system: runningNode.systemPartition,
             logger: logger, transferLeadership: runningNode.transferControllerLeadership)
         embeddedController.locked { $0 = controller }
         let service = EmbeddedService(
-            controller, directory: addressBook, settings: settings,
+            controller, addressBook: addressBook, settings: settings,
             localNode: NodeEndpoint(name: node.name, address: node.advertise.description),
             applyRevocations: { security.access?.applyRevocations(of: $0, isVerified: $1) },
             readinessObstacle: {
@@ -85,7 +86,7 @@ final class ControlPlane: Sendable {
             hostNotes: { [hostNotes] in hostNotes.currentNotes }, logger: logger)
         return [
             ControlPort(controller: controller) { [cluster] loops in
-                cluster.controlServer(service, on: port.listen, security, budget, loops, logger) {
+                cluster.makeControlServer(service, on: port.listen, security, budget, loops, logger) {
                     logger.notice(
                         "control port opened", metadata: ["address": "\(port.listen)", "url": "\(port.publicURL)"])
                 }
@@ -101,13 +102,13 @@ final class ControlPlane: Sendable {
     /// heartbeats do not compete with the node's core.
     private struct ControlPort: Service {
         let controller: EmbeddedController
-        let server: @Sendable (any EventLoopGroup) -> ControllerHTTPServer
+        let makeServer: @Sendable (any EventLoopGroup) -> ControllerHTTPServer
 
         func run() async throws {
             try await withThrowingTaskGroup(of: Void.self) { group in
                 defer { group.cancelAll() }
                 group.addTask { await controller.run() }
-                try await ServerProcess.withEventLoops(1) { try await server($0).run() }
+                try await ServerProcess.withEventLoops(1) { try await makeServer($0).run() }
             }
         }
     }

@@ -28,7 +28,7 @@ extension ControllerSettings {
 }
 
 extension ClusterConfiguration {
-    func controlServer(
+    func makeControlServer(
         _ service: any ControllerService, on address: NetworkAddress, _ security: ServerSecurity,
         _ budget: ResourceBudget, _ loops: any EventLoopGroup, _ logger: Logger, onBound: @escaping @Sendable () -> Void
     ) -> ControllerHTTPServer {

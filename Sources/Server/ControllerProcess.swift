@@ -34,7 +34,7 @@ package struct ControllerProcess {
     /// - Throws: a `StorageError` or `HTTPServerError` with a human-readable reason why the controller cannot start.
     package func run(stopOnEndOfInput: Bool) async throws {
         do {
-            try await start(stopOnEndOfInput: stopOnEndOfInput)
+            try await serve(stopOnEndOfInput: stopOnEndOfInput)
         } catch let error as StorageError where error.code == .damaged {
             // Replace the advice in the backend's error message, which is meant for nodes. The controller's state can
             // be rebuilt from the nodes.
@@ -48,7 +48,7 @@ package struct ControllerProcess {
         }
     }
 
-    private func start(stopOnEndOfInput: Bool) async throws {
+    private func serve(stopOnEndOfInput: Bool) async throws {
         let security = try ServerSecurity(directory: cluster.securityDirectory, name: "controller")
         let setup = BackendSetup(
             configuration: configuration.backend, factories: factories, partitions: cluster.partitions, logger: logger)
@@ -75,7 +75,7 @@ package struct ControllerProcess {
         let controller = try await StartRetry.retryWhileDiskIsFull(logger) { [settings] in
             try Controller(settings: settings, backend: BallastBackend(backend, directory.ballast), logger: logger)
         }
-        let tokens = ControllerTokenSync(controller: controller, security: security, logger: logger)
+        let tokenSynchronizer = ControllerTokenSync(controller: controller, security: security, logger: logger)
         let notes = HostNotes(
             listening: [configuration.listen], advertised: [configuration.advertise],
             certificates: security.certificates, logger: logger)
@@ -84,12 +84,13 @@ package struct ControllerProcess {
                 core: {
                     async let healthReporting: Void = Self.reportHostHealth(
                         directory.ballast, security.access, notes, for: controller)
-                    async let tokenSync: Void = tokens.run()
+                    async let tokenSync: Void = tokenSynchronizer.run()
                     await controller.run()
                     _ = await (healthReporting, tokenSync)
                 }, listeners: [makeServer(controller, security, loops)], security: security,
                 logger: logger,
-                owner: .process(stopsOnEndOfInput: stopOnEndOfInput), leave: { await controller.stopFailureDetection() }
+                owner: .process(stopsOnEndOfInput: stopOnEndOfInput),
+                beforeShutdown: { await controller.stopFailureDetection() }
             )
         }
         try backend.close()
@@ -114,7 +115,7 @@ package struct ControllerProcess {
         _ controller: Controller, _ security: ServerSecurity, _ loops: any EventLoopGroup
     ) -> ControllerHTTPServer {
         let budget = ResourceBudget(.controller, memoryBytes: nil, sharesProcess: false, logger: logger)
-        return cluster.controlServer(controller, on: configuration.listen, security, budget, loops, logger) {
+        return cluster.makeControlServer(controller, on: configuration.listen, security, budget, loops, logger) {
             [logger, configuration] in
             logger.notice(
                 "controller started",

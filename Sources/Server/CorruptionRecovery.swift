@@ -27,7 +27,7 @@ struct CorruptionRecovery {
         self.logger = logger
         marker = CorruptionMarker(dataDirectory: replacement.configuration.backend.path)
         quarantine = DataQuarantine(path: replacement.configuration.backend.path, logger: logger) {
-            [setup = replacement.setup] () throws(StorageError) in try setup.storedFiles()
+            [setup = replacement.setup] () throws(StorageError) in try setup.storedBackendFiles()
         }
     }
 
@@ -53,7 +53,7 @@ struct CorruptionRecovery {
     /// before opening the backend, because opening may no longer work. Waits only briefly for the other replicas,
     /// because they may be unable to become complete until this node has started.
     /// - Throws: `RebuildRequired`, `StorageError`, `CancellationError`.
-    func resume() async throws {
+    func checkForEarlierCorruption() async throws {
         guard let reason = try recordedCorruptionReason() else { return }
         logCorruption(reason)
         if try await replacement.waitUntilOtherReplicasAreComplete(within: replacement.cluster.failAfter) {
@@ -80,15 +80,15 @@ struct CorruptionRecovery {
         }
     }
 
-    /// Runs `node` until the task is cancelled. If the backend turns out to be corrupt, the node keeps serving as well
-    /// as it can until the other replicas are complete, and is then stopped.
+    /// Runs `runNode` until the task is cancelled. If the backend turns out to be corrupt, the node keeps serving as
+    /// well as it can until the other replicas are complete, and is then stopped.
     /// - Parameter leave: transfers the node's work to its peers before the node is stopped.
-    /// - Throws: `RebuildRequired`, or the errors of `node`.
+    /// - Throws: `RebuildRequired`, or the errors of `runNode`.
     func supervise(
-        _ backend: MonitoredBackend, node: @escaping @Sendable () async throws -> Void,
+        _ backend: MonitoredBackend, runNode: @escaping @Sendable () async throws -> Void,
         leave: @escaping @Sendable () async -> Void
     ) async throws {
-        let nodeTask = Task { try await node() }
+        let nodeTask = Task { try await runNode() }
         let rebuildTask = Task { () throws -> String? in
             guard let reason = try await waitUntilReadyToRebuild(of: backend) else { return nil }
             await leave()

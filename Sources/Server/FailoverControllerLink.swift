@@ -14,24 +14,25 @@ struct FailoverControllerLink: ControllerLink {
 
     private enum Event: Sendable {
         case tick
+        /// An attempt has ended. The string is the address that was tried.
         case finished(String, Result<HeartbeatReply, any Error>)
     }
 
-    let directory: ControllerDirectory
+    let addressBook: ControllerAddressBook
     /// Creates the link to a `host:port`.
     let makeLink: @Sendable (String) -> any ControllerLink
 
     func heartbeat(_ heartbeat: Heartbeat) async throws -> HeartbeatReply {
         try await withThrowingTaskGroup(of: Event.self) { group in
             defer { group.cancelAll() }
-            var search = Search(directory)
+            var search = Search(addressBook)
             var addressesToTry = search.begin()
             group.addTask { try await Self.nextTick() }
             while !search.isFinished {
                 for address in addressesToTry { group.addTask { await send(heartbeat, to: address) } }
                 switch try await group.next() {
                 case .finished(let address, .success(let reply)) where !isFromOtherCluster(reply):
-                    directory.recordReply(reply, from: address)
+                    addressBook.recordReply(reply, from: address)
                     return reply
                 case .finished(let address, let result): addressesToTry = search.recordFailure(address, result)
                 case .tick, nil:
@@ -40,7 +41,7 @@ struct FailoverControllerLink: ControllerLink {
                 }
             }
             try Task.checkCancellation()
-            directory.recordFailedSearch()
+            addressBook.recordFailedSearch()
             return try search.outcome()
         }
     }
@@ -64,29 +65,29 @@ struct FailoverControllerLink: ControllerLink {
     /// Whether the reply comes from another cluster, which may have taken over an old address. Such a reply must not
     /// end the search.
     private func isFromOtherCluster(_ reply: HeartbeatReply) -> Bool {
-        directory.status.map.map { $0.cluster != reply.cluster } ?? false
+        addressBook.status.map.map { $0.cluster != reply.cluster } ?? false
     }
 
     /// The state of the search for the active controller during one heartbeat. Each mutating method returns the
     /// addresses to try now.
     private struct Search {
-        private let directory: ControllerDirectory
-        private lazy var alternatives = directory.alternativeAddresses()
+        private let addressBook: ControllerAddressBook
+        private lazy var alternatives = addressBook.alternativeAddresses()
         private var tried: Set<String> = []
         private var pending: Set<String> = []
         private var elapsedTicks = 0
         private var otherClusterReply: HeartbeatReply?
         private var failure: (any Error)?
 
-        init(_ directory: ControllerDirectory) { self.directory = directory }
+        init(_ addressBook: ControllerAddressBook) { self.addressBook = addressBook }
 
         var isFinished: Bool { pending.isEmpty || elapsedTicks > maximumTicks }
 
-        mutating func begin() -> Set<String> { startAttempts(directory.currentAddress.map { [$0] } ?? alternatives) }
+        mutating func begin() -> Set<String> { startAttempts(addressBook.currentAddress.map { [$0] } ?? alternatives) }
 
         mutating func tick() -> Set<String> {
             elapsedTicks += 1
-            let current: Set<String> = directory.currentAddress.map { [$0] } ?? []
+            let current: Set<String> = addressBook.currentAddress.map { [$0] } ?? []
             return startAttempts(elapsedTicks.isMultiple(of: ticksPerRetry) ? alternatives.union(current) : current)
         }
 

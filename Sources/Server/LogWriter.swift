@@ -58,7 +58,7 @@ final class LogWriter: Sendable {
     /// - Parameter format: the line's format, which is also used for the line that reports a loss.
     func write(_ line: [UInt8], isAudit: Bool, format: LogConfiguration.Format) {
         let startedAt = ContinuousClock.now
-        let (batch, remainingWait): (Int, Duration) = state.update { state in
+        let (batchNumber, remainingWait): (Int, Duration) = state.update { state in
             if !state.hasThread { state.hasThread = startThread() }
             state.format = format
             let dropped: Int = state.buffer.append(line, isAudit: isAudit)
@@ -67,7 +67,7 @@ final class LogWriter: Sendable {
         }
         guard remainingWait > .zero else { return }
         let isWritten: Bool? = state.wait(milliseconds: remainingWait.milliseconds) {
-            $0.writtenBatchCount >= batch ? true : nil
+            $0.writtenBatchCount >= batchNumber ? true : nil
         }
         state.withState { state in
             state.waitedInPeriod += .now - startedAt

@@ -16,14 +16,14 @@ final class MonitoredBackend: StorageBackend {
     private let crashCountPath: String
     private let rejectsWrites: Bool
     private let firstCorruptionReason: Mutex<String?>
-    private let quarantines = Mutex(QuarantineHistory())
+    private let quarantineHistory = Mutex(QuarantineHistory())
 
     /// Wraps `backend`.
     /// - Parameter corruptionReason: the corruption that an earlier process found, if any.
     init(_ backend: any StorageBackend, marker: CorruptionMarker, corruptionReason: String?) throws(StorageError) {
         let crashes = try marker.crashCount()
         self.backend = backend
-        crashCountPath = marker.crashesPath
+        crashCountPath = marker.crashCountPath
         rejectsWrites = crashes >= Self.maximumCrashes
         firstCorruptionReason = Mutex(corruptionReason)
     }
@@ -33,7 +33,7 @@ final class MonitoredBackend: StorageBackend {
 
     /// Marks the backend as corrupt if the heartbeats' reports show that one partition keeps being quarantined.
     func recordQuarantines(_ report: CorruptionReport) {
-        guard let partition = quarantines.locked({ $0.recurringPartition(in: report) }) else { return }
+        guard let partition = quarantineHistory.locked({ $0.recurringPartition(in: report) }) else { return }
         firstCorruptionReason.locked {
             $0 = $0 ?? "partition \(partition) was quarantined \(QuarantineHistory.recurrenceThreshold) times"
         }

@@ -54,7 +54,7 @@ package struct NodeAssembly: Service {
         self.arguments = arguments
         budget = ResourceBudget(
             MemoryPlan.Components(configuration), memoryBytes: configuration.limits.memoryBytes,
-            sharesProcess: owner.host != nil, logger: logger)
+            sharesProcess: owner.hostApplication != nil, logger: logger)
     }
 
     // MARK: Lifecycle
@@ -84,10 +84,11 @@ package struct NodeAssembly: Service {
                         "kv.node": "\(configuration.name)", "reason": "\(replaced.reason)", "folder": "\(oldDataPath)",
                     ])
             } catch let corruption as CorruptDataError {
-                owner.host?.reportStartDelayed(by: NodeCondition(.backendCorrupt, corruption.error.description))
+                owner.hostApplication?.reportStartDelayed(
+                    by: NodeCondition(.backendCorrupt, corruption.error.description))
                 try await onBlockingExecutor { try await recovery.quarantineAtStartup(corruption) }
             } catch let rebuild as CorruptionRecovery.RebuildRequired {
-                owner.host?.reportStartDelayed(by: NodeCondition(.backendCorrupt, rebuild.reason))
+                owner.hostApplication?.reportStartDelayed(by: NodeCondition(.backendCorrupt, rebuild.reason))
                 try await onBlockingExecutor { try recovery.quarantine.moveData(reason: rebuild.reason) }
             }
         }
@@ -102,7 +103,7 @@ package struct NodeAssembly: Service {
     ) async throws {
         let setup = replacement.setup
         let backendToConvert = try await onBlockingExecutor { try setup.backendToConvert() }
-        if backendToConvert == nil { try await onBlockingExecutor { try await replacement.prepare() } }
+        if backendToConvert == nil { try await onBlockingExecutor { try await replacement.setAsideDataIfNeeded() } }
         let directory = try await runOpenStep {
             try DataDirectory(
                 path: configuration.backend.path, backendType: backendToConvert?.type ?? configuration.backend.type)
@@ -110,7 +111,7 @@ package struct NodeAssembly: Service {
         DirectoryReport(directory).log(to: logger)
         defer { directory.release() }
         try replacement.security.access?.loadClusterTokens(inDataDirectory: directory.path)
-        try await recovery.resume()
+        try await recovery.checkForEarlierCorruption()
         let changer = try await runOpenStep {
             try await setup.open(
                 in: directory, previous: backendToConvert, reserveBytes: configuration.limits.diskReserveBytes
@@ -139,7 +140,8 @@ package struct NodeAssembly: Service {
     private func runOpenStep<Result>(_ step: () async throws -> Result) async throws -> Result {
         try await CorruptDataError.wrappingErrors {
             try await StartRetry.retryWhileDiskIsFull(logger) { error in
-                owner.host?.reportStartDelayed(by: NodeCondition(.init(rawValue: "disk_full"), error.description))
+                owner.hostApplication?.reportStartDelayed(
+                    by: NodeCondition(.init(rawValue: "disk_full"), error.description))
             } _: {
                 try await onBlockingExecutor(step)
             }
@@ -154,10 +156,10 @@ package struct NodeAssembly: Service {
 
     private func withLoops(_ body: (EventLoops) async throws -> Void) async throws {
         try await ServerProcess.withEventLoops(1) { core in
-            try await ServerProcess.withEventLoops(httpThreads, or: core) { http in
+            try await ServerProcess.withEventLoops(httpThreads, orShared: core) { http in
                 // Each Redis listener gets its own event loop, because one Redis client can keep that loop busy for
                 // longer than heartbeats or other databases can wait.
-                try await ServerProcess.withEventLoops(configuration.redis.count, or: core) { redis in
+                try await ServerProcess.withEventLoops(configuration.redis.count, orShared: core) { redis in
                     try await body(EventLoops(core: core.next(), http: http, redis: redis))
                 }
             }
@@ -182,7 +184,7 @@ package struct NodeAssembly: Service {
             let controlPlane = try ControlPlane(
                 cluster: cluster, node: configuration,
                 hostNotes: try await onBlockingExecutor { makeHostNotes(security) },
-                host: owner.host)
+                host: owner.hostApplication)
             let node = try await runOpenStep {
                 try makeNode(
                     storage, controller: makeControllerLink(storage, security, controlPlane, client), security,
@@ -268,8 +270,10 @@ package struct NodeAssembly: Service {
             CredentialReporter(certificates: security.certificates, access: security.access),
             controlPlane.hostNotes,
         ]
-        if configuration.control != nil || owner.host != nil { contributors.append(controlPlane.rolloutGate) }
-        if let host = owner.host { contributors.append(host.departure) }
+        if configuration.control != nil || owner.hostApplication != nil {
+            contributors.append(controlPlane.rolloutGate)
+        }
+        if let host = owner.hostApplication { contributors.append(host.departure) }
         let http = HTTPControllerLink(
             scheme: security.scheme, address: cluster.controlAddresses[0].description, client: client,
             certificates: security.certificates)
@@ -303,7 +307,7 @@ package struct NodeAssembly: Service {
         let service = KeyService(
             node: node, maximumWatches: maximumWatches,
             maximumResponseBytes: budget.memory.responseBytes, maximumRedisValueLength: redisValueBytes,
-            frontEndMetrics: metrics(adding: redis.metrics), now: wallMilliseconds)
+            frontEndMetrics: frontEndMetrics(adding: redis.metrics), now: wallMilliseconds)
         let http = makeHTTPServer(service, security, loops.http)
         // Listeners stop in reverse order. The HTTP port must stop last, because the control port forwards key
         // operations to it.
@@ -311,15 +315,15 @@ package struct NodeAssembly: Service {
         listeners += controlPlane.attach(node, security: security, budget: budget, logger: logger)
         let checks = HostChecks(
             corruptionReason: { backend.corruptionReason }, rolloutObstacle: { controlPlane.rolloutGate.obstacle })
-        if let host = owner.host { listeners.append(host.makeListener(for: service, checks: checks)) }
+        if let host = owner.hostApplication { listeners.append(host.makeListener(for: service, checks: checks)) }
         let leave: @Sendable () async -> Void = {
             http.windDown()
             await controlPlane.flush()
             await node.leave()
         }
         try await ServerProcess.run(
-            core: { try await recovery.supervise(backend, node: { try await node.run() }, leave: leave) },
-            listeners: listeners, security: security, logger: logger, owner: owner, leave: leave)
+            core: { try await recovery.supervise(backend, runNode: { try await node.run() }, leave: leave) },
+            listeners: listeners, security: security, logger: logger, owner: owner, beforeShutdown: leave)
     }
 
     private func makeHTTPServer(
@@ -343,7 +347,7 @@ package struct NodeAssembly: Service {
             })
     }
 
-    private func metrics(adding others: @escaping KeyService.FrontEndMetrics) -> KeyService.FrontEndMetrics {
+    private func frontEndMetrics(adding others: @escaping KeyService.FrontEndMetrics) -> KeyService.FrontEndMetrics {
         let budget = NodeStatus.Counter(
             name: "memory_budget_bytes", help: "The memory budget: limits.memory_bytes or its default.",
             value: UInt64(budget.memory.totalBytes))

@@ -3,6 +3,7 @@ import KVProtocols
 /// Detects a partition that keeps being quarantined. Wiping a partition does not repair a backend whose structure is
 /// corrupt, such as a B-tree with keys out of order, so its rebuild would repeat forever.
 struct QuarantineHistory {
+    /// The number of quarantines of one partition after which the whole backend counts as corrupt.
     static let recurrenceThreshold = 3
 
     private var previousReport = CorruptionReport()

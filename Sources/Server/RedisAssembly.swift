@@ -29,7 +29,8 @@ struct RedisAssembly {
     static func applicationFactory(_ limits: LimitsConfiguration) -> ApplicationFactory? {
         var scriptLimits: LuaEngine.Limits = LuaEngine.Limits()
         scriptLimits.timeoutMilliseconds = UInt64(limits.redisScriptTimeout.milliseconds)
-        var settings = RedisApplication.Settings(makeEngine: { [scriptLimits] in LuaEngine(limits: scriptLimits) })
+        var settings = RedisApplication.Settings(makeScriptEngine: { [scriptLimits] in LuaEngine(limits: scriptLimits) }
+        )
         // Tests set tiny pages, so that the page trees of Redis values split and merge even in short runs. The stored
         // format does not depend on the page size.
         if let bytes = ProcessInfo.processInfo.environment["TEST_REDIS_PAGE_BYTES"].flatMap({ Int($0) }) {

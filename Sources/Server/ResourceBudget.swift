@@ -24,7 +24,9 @@ struct ResourceBudget: Sendable {
 
     let memory: MemoryPlan
     private let openFileLimit: Int
+    /// Whether the server is embedded in an application.
     private let sharesProcess: Bool
+    /// The parts of the server that use memory and file descriptors, such as its HTTP ports and Redis listeners.
     private let components: MemoryPlan.Components
     private let machineMemoryBytes: Int?
 

@@ -15,14 +15,14 @@ final class RolloutGate: HeartbeatContributor {
         var openForNode: NodeID?
     }
 
-    private let rollout: Rollout
+    private let rolloutQuery: RolloutQuery
     /// How long the controller must report no obstacle before the gate opens. The controller may be relying on
     /// heartbeats that other nodes sent before this node restarted, so every node needs time to send a new one.
     private let confirmationPeriod: Duration
     private let state: Mutex<State> = Mutex(State())
 
     init(nextNode: String?, heartbeatInterval: Duration) {
-        rollout = Rollout(next: nextNode)
+        rolloutQuery = RolloutQuery(next: nextNode)
         confirmationPeriod = heartbeatInterval * 2
     }
 
@@ -30,7 +30,7 @@ final class RolloutGate: HeartbeatContributor {
     var obstacle: String? { state.locked { $0.openForNode == nil ? $0.obstacle : nil } }
 
     func fill(_ heartbeat: inout Heartbeat) {
-        if obstacle != nil { heartbeat.rollout = rollout }
+        if obstacle != nil { heartbeat.rollout = rolloutQuery }
     }
 
     func observe(_ reply: HeartbeatReply?, to heartbeat: Heartbeat) {

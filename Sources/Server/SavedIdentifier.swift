@@ -7,7 +7,7 @@ import Synchronization
 /// the backend is closed, corrupt or being replaced.
 package final class SavedIdentifier<Value: LosslessStringConvertible & Equatable & Sendable>: Sendable {
     private let path: String
-    private let lastValue = Mutex<Value?>(nil)
+    private let lastAttemptedValue = Mutex<Value?>(nil)
 
     package init(clusterIDIn dataDirectory: String) where Value == UInt64 { path = "\(dataDirectory)/.kv/cluster-id" }
     package init(nodeNameIn dataDirectory: String) where Value == String { path = "\(dataDirectory)/.kv/node-name" }
@@ -22,8 +22,8 @@ package final class SavedIdentifier<Value: LosslessStringConvertible & Equatable
     /// Saves the value. Does nothing if the previous call had the same value, even if that call failed, so that a full
     /// or slow disk does not delay every heartbeat.
     func saveIfChanged(_ value: Value) throws(StorageError) {
-        guard lastValue.locked({ $0 }) != value else { return }
-        lastValue.locked { $0 = value }
+        guard lastAttemptedValue.locked({ $0 }) != value else { return }
+        lastAttemptedValue.locked { $0 = value }
         if read() != value { try FileReplacement.write(Array(Self.fileContent(value).utf8), to: path) }
     }
 

@@ -8,10 +8,10 @@ package enum ServerOwner: Sendable {
     /// when standard input closes.
     case process(stopsOnEndOfInput: Bool)
     /// The server is embedded in an application, and stops with the graceful shutdown of its enclosing `ServiceGroup`.
-    case host(any NodeHost)
+    case hostApplication(any NodeHost)
 
-    var host: (any NodeHost)? {
-        if case .host(let host) = self { host } else { nil }
+    var hostApplication: (any NodeHost)? {
+        if case .hostApplication(let hostApplication) = self { hostApplication } else { nil }
     }
 }
 

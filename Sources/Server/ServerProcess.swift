@@ -16,26 +16,26 @@ enum ServerProcess {
     /// The number of event loops for HTTP. More loops do not help, because most of the work happens elsewhere.
     static let httpThreadCount = 2
 
-    /// Runs `core` and `listeners` until `owner` stops them. Shutdown has three steps: it runs `leave` while everything
-    /// keeps running, then stops `listeners`, so that requests in progress get their responses, and then stops `core`.
-    /// If the server runs in a dedicated process, a second stop signal makes the process exit without finishing these
-    /// steps.
+    /// Runs `core` and `listeners` until `owner` stops them. Shutdown has three steps: it runs `beforeShutdown` while
+    /// everything keeps running, then stops `listeners`, so that requests in progress get their responses, and then
+    /// stops `core`. If the server runs in a dedicated process, a second stop signal makes the process exit without
+    /// finishing these steps.
     /// - Parameter core: runs the node's replication core, or the controller.
     static func run(
         core: @escaping @Sendable () async throws -> Void, listeners: [any Service], security: ServerSecurity,
-        logger: Logger, owner: ServerOwner, leave: @escaping @Sendable () async -> Void = {}
+        logger: Logger, owner: ServerOwner, beforeShutdown: @escaping @Sendable () async -> Void = {}
     ) async throws {
-        let ownsSignals = owner.host == nil
+        let ownsSignals = owner.hostApplication == nil
         let secondSignal = Task { if ownsSignals { await ForcedExit.exitOnSecondSignal(logger) } }
         defer { secondSignal.cancel() }
         var errorOnlyLogger = logger
         errorOnlyLogger.logLevel = max(logger.logLevel, .error)
         let isStopping = Atomic(false)
-        let leaveService = PreShutdownService {
+        let preShutdownService = PreShutdownService {
             isStopping.store(true, ordering: .relaxed)
-            await leave()
+            await beforeShutdown()
         }
-        var services: [any Service] = [BackgroundService(work: core)] + listeners + [leaveService]
+        var services: [any Service] = [BackgroundService(work: core)] + listeners + [preShutdownService]
         if let access = security.access {
             services.append(BackgroundService { await access.watchTokenFile(logger: logger) })
         }
@@ -81,7 +81,7 @@ enum ServerProcess {
 
     /// Like `withEventLoops`, but uses `shared` if `threads` is 0.
     static func withEventLoops(
-        _ threads: Int, or shared: MultiThreadedEventLoopGroup,
+        _ threads: Int, orShared shared: MultiThreadedEventLoopGroup,
         _ body: (MultiThreadedEventLoopGroup) async throws -> Void
     ) async throws {
         if threads > 0 { try await withEventLoops(threads, body) } else { try await body(shared) }

@@ -32,7 +32,7 @@ final class OrderedStore: RawStore {
 
     // MARK: Reading
 
-    func read(_ mapID: RawMapID, _ key: Bytes, maximumBytes: Int, found: (Bytes) -> Void) throws(StorageError) {
+    func read(_ mapID: RawMapID, _ key: Bytes, neededBytes: Int, found: (Bytes) -> Void) throws(StorageError) {
         do {
             try StoredKey.withEncoded(mapID, key) { try store.read($0, found: found) }
         } catch {

@@ -26,16 +26,16 @@ struct PageBuilder {
     /// - Returns: whether the scan should continue.
     mutating func visit(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> Bool {
         guard violation == nil else { return false }
-        guard page.isLast else { return recordViolation("a scan continued after the callback stopped it") }
+        guard page.isLast else { return stopForViolation("a scan continued after the callback stopped it") }
         guard 1...Key.maximumLength ~= key.count else {
-            return recordViolation("a scan returned a key of an impossible length")
+            return stopForViolation("a scan returned a key of an impossible length")
         }
         let key = Key(unchecked: Array(key))
         guard key.hasPrefix(request.prefix) else {
-            return recordViolation("a scan returned a key without the requested prefix")
+            return stopForViolation("a scan returned a key without the requested prefix")
         }
         if let lastKey, key <= lastKey {
-            return recordViolation("a scan returned keys that are not in ascending order")
+            return stopForViolation("a scan returned keys that are not in ascending order")
         }
         guard page.entries.count < max(request.limit, 1), valueBytes < Self.maximumPageBytes else {
             page.isLast = false
@@ -51,7 +51,7 @@ struct PageBuilder {
         return true
     }
 
-    private mutating func recordViolation(_ description: String) -> Bool {
+    private mutating func stopForViolation(_ description: String) -> Bool {
         violation = description
         return false
     }

@@ -7,8 +7,8 @@ package protocol RawStore: AnyObject, Sendable {
     typealias Bytes = UnsafeRawBufferPointer
 
     /// Calls `found` with the key's value, if the key exists.
-    /// - Parameter maximumBytes: how many leading bytes of the value are needed; 0 for all. The store may return more.
-    func read(_ mapID: RawMapID, _ key: Bytes, maximumBytes: Int, found: (Bytes) -> Void) throws(StorageError)
+    /// - Parameter neededBytes: how many leading bytes of the value are needed; 0 for all. The store may return more.
+    func read(_ mapID: RawMapID, _ key: Bytes, neededBytes: Int, found: (Bytes) -> Void) throws(StorageError)
     /// Calls `visit` for each record in the range, in ascending key order.
     /// - Parameter visit: returns whether to continue.
     func scan(_ range: RawRange, visit: (_ key: Bytes, _ value: Bytes) -> Bool) throws(StorageError)
@@ -50,13 +50,13 @@ package struct RawRange {
     package let after: UnsafeRawBufferPointer
     package let prefix: UnsafeRawBufferPointer
     /// How many leading bytes of each value are needed; 0 for all. The store may return more.
-    package let maximumBytes: Int
+    package let neededBytes: Int
 
-    package init(partition: UInt32, after: UnsafeRawBufferPointer, prefix: UnsafeRawBufferPointer, maximumBytes: Int) {
+    package init(partition: UInt32, after: UnsafeRawBufferPointer, prefix: UnsafeRawBufferPointer, neededBytes: Int) {
         self.partition = partition
         self.after = after
         self.prefix = prefix
-        self.maximumBytes = maximumBytes
+        self.neededBytes = neededBytes
     }
 }
 

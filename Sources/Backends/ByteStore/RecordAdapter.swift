@@ -46,7 +46,7 @@ package final class RecordAdapter: StorageBackend {
     }
 
     package func version(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Version? {
-        try lookUp(key.bytes, in: RawMapID(records: partition), maximumBytes: RecordHeader.length) {
+        try lookUp(key.bytes, in: RawMapID(records: partition), neededBytes: RecordHeader.length) {
             StoredEncoding.decodeHeader($0, maximumRecordLength: maximumRecordLength)?.version
         }
     }
@@ -59,7 +59,7 @@ package final class RecordAdapter: StorageBackend {
     /// - Parameter decode: returns `nil` for bytes that fail verification.
     @inline(__always)
     private func lookUp<Value>(
-        _ key: [UInt8], in mapID: RawMapID, maximumBytes: Int = 0, decode: (UnsafeRawBufferPointer) -> Value?
+        _ key: [UInt8], in mapID: RawMapID, neededBytes: Int = 0, decode: (UnsafeRawBufferPointer) -> Value?
     ) throws(StorageError) -> Value? {
         var (value, callbackCount): (Value?, Int) = (nil, 0)
         try gate.whileOpen { () throws(StorageError) in
@@ -68,7 +68,7 @@ package final class RecordAdapter: StorageBackend {
                 1...Key.maximumLength ~= key.count
             else { return }
             try key.withBorrowedBytes { key throws(StorageError) in
-                try store.read(mapID, key, maximumBytes: maximumBytes) { bytes in
+                try store.read(mapID, key, neededBytes: neededBytes) { bytes in
                     callbackCount += 1
                     value = decode(bytes)
                 }
@@ -90,7 +90,7 @@ package final class RecordAdapter: StorageBackend {
                     let range = RawRange(
                         partition: UInt32(request.partition.rawValue),
                         after: UnsafeRawBufferPointer(rebasing: after.prefix(Key.maximumLength)), prefix: prefix,
-                        maximumBytes: request.values ? 0 : RecordHeader.length)
+                        neededBytes: request.values ? 0 : RecordHeader.length)
                     try store.scan(range) { builder.visit($0, $1) }
                 }
             }
@@ -131,6 +131,7 @@ package final class RecordAdapter: StorageBackend {
 
     package func close() throws(StorageError) { try gate.close(store.close) }
 
+    /// Closes the store and deletes its data. Unlike `close`, throws if the store is already closed or is poisoned.
     package func destroy() throws(StorageError) {
         try gate.whileOpen { () throws(StorageError) in }
         try gate.close(store.destroy)

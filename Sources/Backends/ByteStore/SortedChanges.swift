@@ -1,6 +1,7 @@
 /// Reduces a sequence of changes to the last change of each key, in key order. It copies keys and borrows values.
 struct SortedChanges {
     private var keyBytes: [UInt8] = []
+    /// The changes in the order they were added. `key` is a range of `keyBytes`, and a `nil` value deletes the key.
     private var changes: [(key: Range<Int>, value: UnsafeRawBufferPointer?)] = []
 
     mutating func add(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer?) {

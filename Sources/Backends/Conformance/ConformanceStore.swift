@@ -39,7 +39,7 @@ public final class ConformanceStore {
 
     private func requireEmpty() throws {
         let ownership = StoreOwnership(of: backend, partitions: ConformanceSuite.partitions)
-        let isEmpty: Bool = try withLikelyCause(.absentKey) { try ownership.inspect().isEmpty }
+        let isEmpty: Bool = try withLikelyCause(.mishandledAbsentKey) { try ownership.inspect().isEmpty }
         guard isEmpty else { throw ConformanceFailure(StoreOwnership.notEmptyError.message) }
     }
 

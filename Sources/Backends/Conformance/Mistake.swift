@@ -1,27 +1,28 @@
 /// Common mistakes in backends. Each raw value is advice that is shown with a failure. In that advice, "a write" means
 /// `write` in a `ByteStore`, and `apply` in a C plugin or a `StorageBackend`.
 enum Mistake: String, CaseIterable {
-    case absentKey = """
+    case mishandledAbsentKey = """
         a read of an absent key must succeed without a value. Do not report it as an error, as an empty value, or \
         with the value of the next key
         """
-    case borrowedBytes = """
+    case mishandledBytes = """
         keys and values are binary, and valid only during the call. Copy what you keep, and do not treat them as \
         text that ends at a zero byte
         """
     case noOverwrite = "a write must replace the value of an existing key; a plain insert does not"
-    case delete = "a change without a value must remove the key, and is no error if the key is absent"
-    case keyIdentity = """
+    case mishandledDelete = "a change without a value must remove the key, and is no error if the key is absent"
+    case inexactKeyComparison = """
         keys are compared as bytes, in their whole length. Use a binary key type without a collation or a length \
         limit below 483 bytes
         """
-    case longValue = "a value of more than 1 MiB must be stored whole; check the size limit of its column or buffer"
-    case scanStart = """
+    case truncatedValue =
+        "a value of more than 1 MiB must be stored whole; check the size limit of its column or buffer"
+    case wrongScanStart = """
         a scan must begin at the requested key, not at the first one. It includes the `start` of a ByteStore, but \
         excludes the key `after` of the other interfaces
         """
-    case scanStop = "a scan must end as soon as its callback (`visit`) says so"
-    case scanOrder = """
+    case ignoredScanStop = "a scan must end as soon as its callback (`visit`) says so"
+    case wrongScanOrder = """
         a scan must return keys in the order of memcmp, which compares unsigned bytes, whatever order they were \
         written in
         """

@@ -18,7 +18,7 @@ package enum StoreLocation: Sendable {
     ) throws(ConformanceFailure) -> StoreLocation? {
         do {
             let scratch = try ScratchDirectory(in: parent)
-            return try find(in: scratch) { path throws(StorageError) in
+            return try runExperiment(in: scratch) { path throws(StorageError) in
                 ConformanceWorker.waitForSpawningWorkers()
                 return try factory.open(
                     BackendContext(path: path, partitions: ConformanceSuite.partitions, options: options))
@@ -45,7 +45,7 @@ package enum StoreLocation: Sendable {
         let message: String
     }
 
-    private static func find(
+    private static func runExperiment(
         in scratch: ScratchDirectory, open: (String) throws(StorageError) -> any StorageBackend
     ) throws -> StoreLocation {
         func withOpenStore<Value>(_ path: String, _ body: (any StorageBackend) throws -> Value) throws -> Value {

@@ -11,6 +11,7 @@ public struct ConformanceVerification: Sendable {
         public let outcome: ConformanceOutcome?
         /// The failure message; empty if the case did not fail.
         public let failure: String
+        /// Counts of the work that the case did, such as injected faults.
         public let figures: ConformanceFigures
         public let duration: Duration
 
@@ -44,6 +45,7 @@ public struct ConformanceVerification: Sendable {
         public var passed = 0
         public var skipped = 0
         public var failed = 0
+        /// Counts of the work that all cases did, such as injected faults.
         public var figures = ConformanceFigures()
 
         public var text: String {

@@ -14,12 +14,13 @@ public import KVProtocols
 public enum ExportedBackend {
     /// The function table of a `ByteStore`. The plugin stores its data in the same format as the store's `factory`.
     public static func table(of store: (some ByteStore).Type, for hostABI: UInt32) -> UnsafeRawPointer? {
-        let source = ByteStoreDefinition(store)
+        let storeDefinition = ByteStoreDefinition(store)
         var capabilities = ByteStoreDefinition.capabilities
         // The host (the `kv` process that loads the plugin) puts the record's header in front of each value, so the
         // limit must include the header.
         capabilities.maximumValueLength += RecordHeader.length
-        let definition = ExportedTable.Definition(factory: store.factory, capabilities: capabilities, open: source.open)
+        let definition = ExportedTable.Definition(
+            factory: store.factory, capabilities: capabilities, open: storeDefinition.open)
         return UnsafeRawPointer(ExportedTable.pointer(definition, for: hostABI))
     }
 

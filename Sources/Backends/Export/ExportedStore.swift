@@ -26,7 +26,7 @@ final class ExportedStore: RawStore {
         return PartitionID(UInt16(min(mapID.partition, partitionCount) + (mapID.isMetadata ? partitionCount : 0)))
     }
 
-    func read(_ mapID: RawMapID, _ key: Bytes, maximumBytes: Int, found: (Bytes) -> Void) throws(StorageError) {
+    func read(_ mapID: RawMapID, _ key: Bytes, neededBytes: Int, found: (Bytes) -> Void) throws(StorageError) {
         try backend.read(backendPartition(mapID), Key(unchecked: Array(key)))?.value?.withUnsafeBytes(found)
     }
 

@@ -58,7 +58,7 @@ enum ExportedTable {
         table.read = { store, space, partition, key, maximumBytes, sink, context, error in
             statusCode(error) { () throws(StorageError) in
                 guard let sink else { throw nullPointerError }
-                try StoreHandle.store(store).read(RawMapID(space, partition), key.buffer, maximumBytes: maximumBytes) {
+                try StoreHandle.store(store).read(RawMapID(space, partition), key.buffer, neededBytes: maximumBytes) {
                     sink(context, kv_span($0))
                 }
             }
@@ -68,7 +68,7 @@ enum ExportedTable {
                 guard let scan = request?.pointee, let visit else { throw nullPointerError }
                 let range = RawRange(
                     partition: scan.partition, after: scan.after.buffer, prefix: scan.prefix.buffer,
-                    maximumBytes: scan.max_bytes)
+                    neededBytes: scan.max_bytes)
                 try StoreHandle.store(store).scan(range) { visit(context, kv_span($0), kv_span($1)) == 0 }
             }
         }

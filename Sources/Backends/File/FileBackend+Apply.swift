@@ -172,7 +172,7 @@ extension FileBackend {
         if failure == nil {
             for operation in run { try removeFromIndex(operation, directories, &cleanup) }
         }
-        try remove(cleanup, directories)
+        try removeFiles(cleanup, directories)
         if let failure { throw failure }
     }
 

@@ -5,7 +5,7 @@ extension FileBackend {
     /// The work that remains after a run (a part of a batch) has renamed its files into place: the directories to sync,
     /// and then the files to remove or to reuse.
     struct PendingCleanup {
-        enum Origin {
+        enum RemovalReason {
             /// The file was replaced by a record in the other directory (values or tombstones).
             case superseded
             case purge(PartitionID, Key, KeyIndex.Location)
@@ -13,7 +13,7 @@ extension FileBackend {
         }
 
         /// The files to remove, in order.
-        fileprivate var files: [(directory: OpenDirectory, name: String, origin: Origin)] = []
+        fileprivate var files: [(directory: OpenDirectory, name: String, reason: RemovalReason)] = []
         /// The directories of `files`, which must be synced after the removals.
         fileprivate var removalDirectories: [OpenDirectory] = []
         /// The directories that have new entries.
@@ -21,8 +21,8 @@ extension FileBackend {
         /// Temporary names of former record files, to be reused.
         var newSpares: [String] = []
 
-        mutating func addRemoval(_ directory: OpenDirectory, _ name: String, _ origin: Origin) {
-            files.append((directory, name, origin))
+        mutating func addRemoval(_ directory: OpenDirectory, _ name: String, _ reason: RemovalReason) {
+            files.append((directory, name, reason))
             if !removalDirectories.contains(where: { $0 === directory }) { removalDirectories.append(directory) }
         }
 
@@ -51,13 +51,13 @@ extension FileBackend {
     ///   backend must be reopened to choose between them and complete the run. After any other failure, the keys whose
     ///   files were not removed are added back to the index, as if the batch had ended there, and the system's error is
     ///   thrown.
-    func remove(_ cleanup: PendingCleanup, _ directories: FileDirectories) throws(StorageError) {
+    func removeFiles(_ cleanup: PendingCleanup, _ directories: FileDirectories) throws(StorageError) {
         for (index, file) in cleanup.files.enumerated() {
             do throws(StorageError) {
                 try file.directory.remove(file.name)
             } catch {
-                for (_, _, origin) in cleanup.files[index...] {
-                    switch origin {
+                for (_, _, reason) in cleanup.files[index...] {
+                    switch reason {
                     case .superseded: throw FileBackend.partialBatchError(error)
                     case .purge(let partition, let key, let location):
                         shards[Int(partition.rawValue)].state.withLock { _ = $0.index.set(key, location) }

@@ -47,6 +47,7 @@ public final class FileBackend: StorageBackend {
     /// How many times a batch has started to reuse spare files. A reader compares the count before and after a read, to
     /// detect that its file may have been overwritten.
     let reuseCount = Atomic<UInt64>(0)
+    /// The number of spare files, which `statistics` reads without taking the writer's lock.
     let spareCount = Atomic<Int>(0)
     /// The number of directory entries that opening the backend skipped because they are not records.
     private let ignoredEntryCount: Int

@@ -113,6 +113,7 @@ final class FileDirectories: Sendable {
         return header
     }
 
+    /// The error for a corrupt file. Code that runs inside `withFile` passes an empty path, which `withFile` fills in.
     static func corruptionError(_ path: String) -> StorageError {
         StorageError(
             .damaged,

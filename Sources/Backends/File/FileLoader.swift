@@ -68,10 +68,10 @@ struct FileLoader {
     }
 
     private mutating func buildIndexes() throws(StorageError) {
-        try list(.value) { index, key throws(StorageError) in _ = index.set(key, .value) }
+        try forEachKey(.value) { index, key throws(StorageError) in _ = index.set(key, .value) }
         // If a key is in both directories, one of its files is removed, but only after the listing has finished.
         var duplicates: [Key] = []
-        try list(.tombstone) { index, key throws(StorageError) in
+        try forEachKey(.tombstone) { index, key throws(StorageError) in
             if index.set(key, .tombstone) == .value { duplicates.append(key) }
         }
         for key in duplicates {
@@ -81,7 +81,7 @@ struct FileLoader {
 
     /// Calls `visit` with every key in a directory, and the `KeyIndex` of the key's partition. Counts the entries that
     /// are not records, including those that `forEachFile` skips, in `ignoredEntryCount`.
-    private mutating func list(
+    private mutating func forEachKey(
         _ location: KeyIndex.Location, _ visit: (inout KeyIndex, Key) throws(StorageError) -> Void
     ) throws(StorageError) {
         var ignoredEntries = 0

@@ -109,7 +109,7 @@ struct KeyIndex {
         var high = chunks.count
         while low < high {
             let middle = (low + high) / 2
-            if chunks[middle].compare(0, with: key) <= 0 { low = middle + 1 } else { high = middle }
+            if chunks[middle].compareKey(0, with: key) <= 0 { low = middle + 1 } else { high = middle }
         }
         return max(0, low - 1)
     }
@@ -138,7 +138,7 @@ private struct Chunk {
 
     /// Compares the key at `position` with `key`. Like `memcmp`, returns a negative number, zero or a positive number
     /// if the stored key is less than, equal to or greater than `key`.
-    func compare(_ position: Int, with key: Key) -> Int {
+    func compareKey(_ position: Int, with key: Key) -> Int {
         guard position < count else { return 1 }
         let range = range(position)
         let order = bytes.withUnsafeBytes { stored in
@@ -151,7 +151,7 @@ private struct Chunk {
     }
 
     func holds(_ key: Key, at position: Int) -> Bool {
-        position < count && compare(position, with: key) == 0
+        position < count && compareKey(position, with: key) == 0
     }
 
     func lowerBound(of key: Key) -> Int {
@@ -159,7 +159,7 @@ private struct Chunk {
         var high = count
         while low < high {
             let middle = (low + high) / 2
-            if compare(middle, with: key) < 0 { low = middle + 1 } else { high = middle }
+            if compareKey(middle, with: key) < 0 { low = middle + 1 } else { high = middle }
         }
         return low
     }

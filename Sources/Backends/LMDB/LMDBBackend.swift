@@ -59,19 +59,19 @@ public final class LMDBBackend: StorageBackend {
 
     /// Looks up a record, and returns the result of `body` for its LMDB key and value; `nil` if there is no such
     /// record.
-    /// - Parameter bytes: the number of bytes at the start of the value that `body` reads.
+    /// - Parameter byteCount: the number of bytes at the start of the value that `body` reads.
     /// - Throws: `.damaged` if `body` returns `nil`. Even for an invalid partition or key, an empty read throws if the
     ///   backend is closed or unusable.
     @inline(__always)
     private func find<Result: Sendable>(
-        _ partition: PartitionID, _ key: Key, needing bytes: Int = .max, _ body: (MDB_val, MDB_val) -> Result?
+        _ partition: PartitionID, _ key: Key, needing byteCount: Int = .max, _ body: (MDB_val, MDB_val) -> Result?
     ) throws(StorageError) -> Result? {
         guard Int(partition.rawValue) < partitions, key.bytes.count <= Key.maximumLength else {
             try environment.read { _ throws(LMDBError) in }
             return nil
         }
         let found = try LMDBLayout.withKey(partition, key.bytes) { lmdbKey throws(StorageError) in
-            try environment.value(of: lmdbKey, needing: bytes, body)
+            try environment.value(of: lmdbKey, needing: byteCount, body)
         }
         guard let found else { return nil }
         guard let result = found else { throw corruptionError(partition) }

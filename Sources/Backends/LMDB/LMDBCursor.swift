@@ -28,14 +28,14 @@ struct LMDBCursor {
 
     /// Removes the entry that the cursor is at.
     func remove() throws(LMDBError) {
-        try LMDBError.check(kv_guarded_cursor_del(LMDBGuard.writeKey, handle))
+        try LMDBError.check(kv_guarded_cursor_del(LMDBGuard.forWrites, handle))
     }
 
     private func get(
         _ key: inout MDB_val, _ operation: MDB_cursor_op
     ) throws(LMDBError) -> (key: MDB_val, value: MDB_val)? {
         var value = MDB_val()
-        let code = kv_guarded_cursor_get(LMDBGuard.readKey, handle, &key, &value, operation)
+        let code = kv_guarded_cursor_get(LMDBGuard.forReads, handle, &key, &value, operation)
         if code == MDB_NOTFOUND { return nil }
         try LMDBError.check(code)
         return (key, value)

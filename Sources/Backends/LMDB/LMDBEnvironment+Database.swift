@@ -62,7 +62,7 @@ extension LMDBEnvironment {
         try LMDBError.check(mdb_dbi_open(transaction, nil, 0, &database))
         let code = Array(legacyMetadataName.utf8).withMDBValue { key in
             var value = MDB_val()
-            return kv_guarded_get(LMDBGuard.readKey, transaction, database, &key, &value, 0)
+            return kv_guarded_get(LMDBGuard.forReads, transaction, database, &key, &value, 0)
         }
         if code == MDB_SUCCESS { return nil }
         guard code == MDB_NOTFOUND || code == kv_unreadable else { throw LMDBError(code: code) }

@@ -59,7 +59,7 @@ extension LMDBEnvironment {
         guard freeBytes >= LMDBEnvironment.noticeThresholdBytes,
             let reader = LMDBExternalReader.oldest(in: mdb_txn_env(transaction))
         else { return (0, "") }
-        let bytes = min(try bytesFreed(since: reader.commit, transaction), freeBytes)
+        let bytes = min(try bytesFreed(since: reader.commitNumber, transaction), freeBytes)
         guard bytes >= LMDBEnvironment.noticeThresholdBytes else { return (bytes, "") }
         return (
             bytes,
@@ -70,16 +70,16 @@ extension LMDBEnvironment {
         )
     }
 
-    /// The number of bytes freed since the transaction `commit`. LMDB retains these bytes for a reader that began at
-    /// that commit. The free list has an entry for each commit that freed pages, with the number of pages followed by
-    /// their page numbers.
-    private func bytesFreed(since commit: Int, _ transaction: OpaquePointer) throws(LMDBError) -> Int {
+    /// The number of bytes freed since the transaction `commitNumber`. LMDB retains these bytes for a reader that began
+    /// at that commit. The free list has an entry for each commit that freed pages, with the number of pages followed
+    /// by their page numbers.
+    private func bytesFreed(since commitNumber: Int, _ transaction: OpaquePointer) throws(LMDBError) -> Int {
         let cursor = try LMDBCursor(transaction, LMDBEnvironment.freeListDatabase)
         defer { cursor.close() }
         var treeStatistics = MDB_stat()
         try LMDBError.check(mdb_stat(transaction, LMDBEnvironment.freeListDatabase, &treeStatistics))
         var pages = 0
-        var found = try withUnsafeBytes(of: commit, Array.init).withMDBValue { key throws(LMDBError) in
+        var found = try withUnsafeBytes(of: commitNumber, Array.init).withMDBValue { key throws(LMDBError) in
             try cursor.seek(atOrAfter: &key)
         }
         while let (_, value) = found, value.mv_size >= MemoryLayout<Int>.size {

@@ -81,7 +81,7 @@ extension LMDBEnvironment {
         atomicMemoryFence(ordering: .sequentiallyConsistent)
         defer { endedCommitCount.add(1, ordering: .releasing) }
         errno = 0
-        let code = kv_guarded_commit(LMDBGuard.writeKey, transaction)
+        let code = kv_guarded_commit(LMDBGuard.forWrites, transaction)
         // LMDB also returns EIO for a partial write, for which no system call has failed.
         if code == EIO, errno == 0 { throw .partialWrite }
         try LMDBError.check(code)

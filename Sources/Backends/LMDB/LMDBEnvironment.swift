@@ -19,7 +19,7 @@ final class LMDBEnvironment: @unchecked Sendable {
     static let lowSpaceBytes: UInt64 = 1 << 20
 
     let path: String
-    private let guardKey = LMDBGuard.readKey
+    private let readGuard = LMDBGuard.forReads
     /// LMDB's unnamed database, which holds all records and metadata; see `LMDBLayout`.
     let database: MDB_dbi
 
@@ -105,17 +105,17 @@ final class LMDBEnvironment: @unchecked Sendable {
     }
 
     /// Looks up a key, and returns the result of `body` for the key and its value; `nil` if the key is absent. `body`
-    /// may read at most `bytes` bytes of the value.
+    /// may read at most `byteCount` bytes of the value.
     @inline(__always)
     func value<Result: Sendable>(
-        of lmdbKey: MDB_val, needing bytes: Int = .max, _ body: (MDB_val, MDB_val) -> Result
+        of lmdbKey: MDB_val, needing byteCount: Int = .max, _ body: (MDB_val, MDB_val) -> Result
     ) throws(StorageError) -> Result? {
         // The closure doesn't capture `self`: every thread would retain it, and they would contend for the reference
         // count.
-        try read { [database, guardKey] transaction throws(LMDBError) in
+        try read { [database, readGuard] transaction throws(LMDBError) in
             var key = lmdbKey
             var value = MDB_val()
-            let code = kv_guarded_get(guardKey, transaction, database, &key, &value, bytes)
+            let code = kv_guarded_get(readGuard, transaction, database, &key, &value, byteCount)
             if code == MDB_NOTFOUND { return nil }
             try LMDBError.check(code)
             return body(lmdbKey, value)

@@ -8,7 +8,7 @@ import Glibc
 struct LMDBExternalReader {
     var pid: Int
     /// The number of the last commit that the reader sees.
-    var commit: Int
+    var commitNumber: Int
 
     /// The reader that began first; `nil` when there is none.
     static func oldest(in environment: OpaquePointer?) -> LMDBExternalReader? {
@@ -19,7 +19,9 @@ struct LMDBExternalReader {
                 { line, oldest in
                     guard let line, let reader = LMDBExternalReader(String(cString: line)) else { return 0 }
                     let oldestSoFar = oldest?.assumingMemoryBound(to: LMDBExternalReader?.self)
-                    if reader.commit < oldestSoFar?.pointee?.commit ?? .max { oldestSoFar?.pointee = reader }
+                    if reader.commitNumber < oldestSoFar?.pointee?.commitNumber ?? .max {
+                        oldestSoFar?.pointee = reader
+                    }
                     return 0
                 }, oldest)
         }
@@ -30,11 +32,12 @@ struct LMDBExternalReader {
     /// reader is idle). Returns `nil` for a heading, an idle reader, or a reader of this process.
     private init?(_ line: String) {
         let fields = line.split(whereSeparator: \.isWhitespace)
-        guard fields.count == 3, let pid = Int(fields[0]), let commit = Int(fields[2]), pid != Int(getpid()) else {
+        guard fields.count == 3, let pid = Int(fields[0]), let commitNumber = Int(fields[2]), pid != Int(getpid())
+        else {
             return nil
         }
         self.pid = pid
-        self.commit = commit
+        self.commitNumber = commitNumber
     }
 }
 #endif

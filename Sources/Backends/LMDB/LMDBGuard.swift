@@ -8,9 +8,9 @@ import Glibc
 /// crash an ordinary call with a signal. A guarded call returns `LMDBError.unreadable` instead.
 enum LMDBGuard {
     /// The fault handler's thread-local key for guarded calls that only read.
-    static let readKey = kv_faults_read_key()
+    static let forReads = kv_faults_read_key()
     /// The fault handler's thread-local key for guarded calls that write.
-    static let writeKey = kv_faults_write_key()
+    static let forWrites = kv_faults_write_key()
 
     /// Opens the environment, and protects its reader table against SIGBUS on a file system that is over quota. After
     /// such a fault, the handler detaches the table: it replaces the shared mapping with a private copy, and locks
@@ -18,7 +18,7 @@ enum LMDBGuard {
     static func open(_ environment: OpaquePointer, path: String, flags: Int32) throws(LMDBError) {
         kv_faults_protect_mapping("lock.mdb", 0)
         let detachedCountBefore = kv_faults_detached_mappings()
-        let code = kv_guarded_open(readKey, environment, path, UInt32(flags))
+        let code = kv_guarded_open(forReads, environment, path, UInt32(flags))
         // LMDB returns `MDB_INVALID` for a file that it doesn't recognize. If the file is long enough for both meta
         // pages, treat it as a database with a corrupt header, not as another program's file.
         var status = stat()
@@ -43,7 +43,7 @@ enum LMDBGuard {
     /// loads the bytes into memory. They stay there long enough to be copied, unless the kernel reclaims their page in
     /// that short interval.
     static func canRead(_ value: MDB_val, atMost count: Int = .max) -> Bool {
-        kv_guarded_look(readKey, value.mv_data, min(value.mv_size, count)) == MDB_SUCCESS
+        kv_guarded_look(forReads, value.mv_data, min(value.mv_size, count)) == MDB_SUCCESS
     }
 }
 #endif

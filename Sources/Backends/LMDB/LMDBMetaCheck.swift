@@ -18,7 +18,7 @@ enum LMDBMetaCheck {
 
         let magic, version, pageLength: UInt32
         let freeList: LMDBTree
-        let lastPage, commit: UInt64
+        let lastPage, commitNumber: UInt64
 
         var hasKnownFormat: Bool { magic == 0xBEEF_C0DE && version == 1 }
 
@@ -32,7 +32,7 @@ enum LMDBMetaCheck {
             pageLength = bytes.load(fromByteOffset: MetaPage.treesOffset, as: UInt32.self)
             freeList = LMDBTree(UnsafeRawBufferPointer(rebasing: bytes[MetaPage.treesOffset...]))
             lastPage = bytes.load(fromByteOffset: MetaPage.lastPageOffset, as: UInt64.self)
-            commit = bytes.load(fromByteOffset: MetaPage.lastPageOffset + 8, as: UInt64.self)
+            commitNumber = bytes.load(fromByteOffset: MetaPage.lastPageOffset + 8, as: UInt64.self)
         }
     }
 
@@ -53,9 +53,10 @@ enum LMDBMetaCheck {
         else { throw .inconsistentPages }
         // Commits alternate between the two pages. Before the first commit, both have the commit number 0, and they are
         // the only pages in use.
-        let (older, newer) = first.commit < second.commit ? (first, second) : (second, first)
-        guard first.commit % 2 == 0, second.commit % 2 == 1 || newer.commit == 0 && second.lastPage == 1,
-            newer.commit - older.commit <= maximumCommitGap
+        let (older, newer) = first.commitNumber < second.commitNumber ? (first, second) : (second, first)
+        guard first.commitNumber % 2 == 0,
+            second.commitNumber % 2 == 1 || newer.commitNumber == 0 && second.lastPage == 1,
+            newer.commitNumber - older.commitNumber <= maximumCommitGap
         else { throw .inconsistentPages }
         try requireLength(of: newer, fileLength: UInt64(status.st_size))
     }

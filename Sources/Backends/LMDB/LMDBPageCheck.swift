@@ -40,9 +40,9 @@ final class LMDBPageCheck {
     private var order = KeyOrder.bytes
     private var readsLeaves = true
     private var readsOverflow = true
-    /// The greatest key so far. `isBound` is `true` if it is a separator key from a branch page, which the next leaf
-    /// key may equal.
-    private var lastKey: (key: [UInt8], isBound: Bool)?
+    /// The greatest key so far. `isSeparator` is `true` if it is a separator key from a branch page, which the next
+    /// leaf key may equal.
+    private var lastKey: (key: [UInt8], isSeparator: Bool)?
     private var branchPages: UInt64 = 0
     private var leafPages: UInt64 = 0
     private var overflowPages: UInt64 = 0
@@ -74,7 +74,7 @@ final class LMDBPageCheck {
         guard pages - stored <= Int(status.st_size) / wordLength else { throw .truncated }
         let check = LMDBPageCheck(file, pageLength: pageLength, pageCount: UInt64(pages), stored: UInt64(stored))
         do throws(LMDBError) {
-            try check.run(commit: UInt64(information.me_last_txnid))
+            try check.run(commitNumber: UInt64(information.me_last_txnid))
         } catch  where error.isUnreadable && stored == pages {}
     }
 
@@ -89,10 +89,10 @@ final class LMDBPageCheck {
 
     deinit { buffer.deallocate() }
 
-    private func run(commit: UInt64) throws(LMDBError) {
+    private func run(commitNumber: UInt64) throws(LMDBError) {
         for page in 0..<LMDBPageCheck.metaPageCount { try markVisited(page) }
         // Commits alternate between the two meta pages.
-        let metaPage = try read(commit % LMDBPageCheck.metaPageCount, level: 0).bytes
+        let metaPage = try read(commitNumber % LMDBPageCheck.metaPageCount, level: 0).bytes
         // The trees follow the page header and 24 bytes: u32 magic number, u32 version, u64 address, u64 length of the
         // map.
         let freeList = LMDBTree(UnsafeRawBufferPointer(rebasing: metaPage[(LMDBPage.headerLength + 24)...]))
@@ -102,7 +102,7 @@ final class LMDBPageCheck {
         // commit number when it opens the file, and selects by that number's parity afterwards. Both rules must select
         // the same page.
         let commitOffset = LMDBPage.headerLength + 24 + 2 * LMDBTree.length + LMDBPageCheck.wordLength
-        try require(metaPage.loadUnaligned(fromByteOffset: commitOffset, as: UInt64.self) == commit)
+        try require(metaPage.loadUnaligned(fromByteOffset: commitOffset, as: UInt64.self) == commitNumber)
         // The free list's flags also include the environment's flags.
         try require(Int32(freeList.flags) & (MDB_DUPSORT | MDB_INTEGERKEY) == MDB_INTEGERKEY)
         try check(main, .bytes)
@@ -138,20 +138,20 @@ final class LMDBPageCheck {
         for index in 0..<page.nodeCount {
             guard let node = page.node(index, isBranch: isBranch) else { throw .inconsistentPages }
             // LMDB never looks at the first key of a branch.
-            if !isBranch || index > 0 { try checkKeyOrder(node.key, isBound: isBranch) }
+            if !isBranch || index > 0 { try checkKeyOrder(node.key, isSeparator: isBranch) }
             if isBranch { try descend(to: node.child, level: level + 1, of: depth) } else { try check(node) }
         }
     }
 
-    private func checkKeyOrder(_ key: UnsafeRawBufferPointer, isBound: Bool) throws(LMDBError) {
+    private func checkKeyOrder(_ key: UnsafeRawBufferPointer, isSeparator: Bool) throws(LMDBError) {
         try require(order == .bytes || key.count == LMDBPageCheck.wordLength)
         if let lastKey {
             let isOrdered = lastKey.key.withUnsafeBytes { previous in
-                precedes(previous, key) || lastKey.isBound && !isBound && previous.elementsEqual(key)
+                precedes(previous, key) || lastKey.isSeparator && !isSeparator && previous.elementsEqual(key)
             }
             try require(isOrdered)
         }
-        lastKey = (Array(key), isBound)
+        lastKey = (Array(key), isSeparator)
     }
 
     private func precedes(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer) -> Bool {
@@ -211,6 +211,8 @@ final class LMDBPageCheck {
 
     // MARK: Pages
 
+    /// Reads a page into the part of `buffer` for the tree level `level`. The page is valid until the next read at that
+    /// level.
     private func read(_ number: UInt64, level: Int) throws(LMDBError) -> LMDBPage {
         let destination = UnsafeMutableRawBufferPointer(
             rebasing: buffer[(level * pageLength)..<((level + 1) * pageLength)])

@@ -56,7 +56,7 @@ struct LMDBWriter {
         let length = record.value?.count ?? 0
         var reserved = MDB_val(mv_size: RecordHeader.length + length, mv_data: nil)
         let code = LMDBLayout.withKey(partition, key.bytes) { key in
-            kv_guarded_cursor_put(LMDBGuard.writeKey, cursor.handle, &key, &reserved, UInt32(MDB_RESERVE))
+            kv_guarded_cursor_put(LMDBGuard.forWrites, cursor.handle, &key, &reserved, UInt32(MDB_RESERVE))
         }
         try LMDBError.check(code)
         RecordHeader(record).write(to: UnsafeMutableRawBufferPointer(start: reserved.mv_data, count: reserved.mv_size))
@@ -68,9 +68,9 @@ struct LMDBWriter {
 
     private func setMetadata(_ key: [UInt8], _ value: [UInt8]?) throws(LMDBError) {
         let code = key.withMDBValue { key in
-            guard let value else { return kv_guarded_del(LMDBGuard.writeKey, transaction, database, &key) }
+            guard let value else { return kv_guarded_del(LMDBGuard.forWrites, transaction, database, &key) }
             return LMDBLayout.encodeMetadata(value, key: Array(key.bytes)).withMDBValue {
-                kv_guarded_put(LMDBGuard.writeKey, transaction, database, &key, &$0)
+                kv_guarded_put(LMDBGuard.forWrites, transaction, database, &key, &$0)
             }
         }
         if value == nil, code == MDB_NOTFOUND { return }

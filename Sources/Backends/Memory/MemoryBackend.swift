@@ -12,20 +12,20 @@ public final class MemoryBackend: StorageBackend {
     public static let factory = BackendFactory(
         type: "memory", summary: "in memory only, for tests: data is lost when the process exits", declaring: [],
         describe: { _ in BackendDescription(durable: false) },
-        open: { context in MemoryBackend(partitions: context.partitions) }
+        open: { context in MemoryBackend(partitionCount: context.partitions) }
     ).withFiles(.named([]))
 
     /// The backend is not durable, but has atomic batches and ordered scans.
     public let capabilities = BackendCapabilities(
         atomicBatches: true, durable: false, orderedScan: true)
 
-    private let partitions: Int
+    private let partitionCount: Int
     private let content: Mutex<Content>
 
-    /// Starts empty with partitions 0 to `partitions` - 1.
-    public init(partitions: Int) {
-        self.partitions = partitions
-        content = Mutex(Content(partitions: [Partition](repeating: Partition(), count: partitions)))
+    /// Starts empty with partitions 0 to `partitionCount` - 1.
+    public init(partitionCount: Int) {
+        self.partitionCount = partitionCount
+        content = Mutex(Content(partitions: [Partition](repeating: Partition(), count: partitionCount)))
     }
 
     /// See `StorageBackend.read`. O(key length).
@@ -48,14 +48,14 @@ public final class MemoryBackend: StorageBackend {
     /// See `StorageBackend.scan`. O(log n + limit).
     public func scan(_ request: ScanRequest) throws(StorageError) -> ScanPage {
         try withContent { content throws(StorageError) in
-            content.partition(request.partition)?.page(request) ?? ScanPage(entries: [], isLast: true)
+            content.partition(request.partition)?.scan(request) ?? ScanPage(entries: [], isLast: true)
         }
     }
 
     /// See `StorageBackend.apply`. Nothing is durable: "applied" means visible to every thread.
     public func apply(_ batch: [StorageOperation]) throws(StorageError) {
         for operation in batch {
-            try operation.validate(partitions: partitions, maximumValueLength: capabilities.maximumValueLength)
+            try operation.validate(partitions: partitionCount, maximumValueLength: capabilities.maximumValueLength)
         }
         try withContent { content throws(StorageError) in
             for operation in batch { content.apply(operation) }
@@ -138,7 +138,7 @@ private struct Partition {
         if records.removeValue(forKey: key) != nil { keys.remove(at: lowerBound(of: key)) }
     }
 
-    func page(_ request: ScanRequest) -> ScanPage {
+    func scan(_ request: ScanRequest) -> ScanPage {
         var index = lowerBound(of: Key(unchecked: request.prefix))
         if let after = request.after {
             let next = lowerBound(of: after)

@@ -16,7 +16,9 @@ public final class PluginBackend: StorageBackend {
         describe: { options throws(StorageError) in
             let library = try PluginBackend.library(BackendContext(path: "", partitions: 1, options: options))
             var description = BackendDescription(durable: library.capabilities.durable)
-            if let entry = library.optionsFunction { description.libraryOptions = try PluginOptions.read(entry) }
+            if let optionsFunction = library.optionsFunction {
+                description.libraryOptions = try PluginOptions.read(optionsFunction)
+            }
             return description
         },
         open: { context throws(StorageError) in try PluginBackend(context) })

@@ -12,7 +12,9 @@ enum PluginOpener {
         let pathOffset = try strings.append(context.path, "the path of the data directory")
         var offsets: [(name: Int, value: Int)] = []
         var declarations: [OptionDeclaration] = []
-        if let entry = library.optionsFunction, !options.isEmpty { declarations = try PluginOptions.read(entry) ?? [] }
+        if let optionsFunction = library.optionsFunction, !options.isEmpty {
+            declarations = try PluginOptions.read(optionsFunction) ?? []
+        }
         for (name, configuredValue) in options {
             let value: OptionValue =
                 declarations.first { $0.name == name }?.convertingUnit(of: configuredValue) ?? configuredValue

@@ -23,15 +23,16 @@ final class PluginStore: RawStore, @unchecked Sendable {
     /// The prefix of the error message for a result that the interface does not allow.
     var violationMessagePrefix: String { "the plugin \(library.type) violates the contract of a backend" }
 
-    func read(_ mapID: RawMapID, _ key: Bytes, maximumBytes: Int, found: (Bytes) -> Void) throws(StorageError) {
+    func read(_ mapID: RawMapID, _ key: Bytes, neededBytes: Int, found: (Bytes) -> Void) throws(StorageError) {
         struct Sink { let found: (Bytes) -> Void }
+        /// Receives a pointer to the `Sink`, and the value.
         let callback: kv_sink = { $0?.assumingMemoryBound(to: Sink.self).pointee.found($1.buffer) }
         try call("a lookup failed") { error in
             withoutActuallyEscaping(found) { found in
                 var sink = Sink(found: found)
                 return withUnsafeMutablePointer(to: &sink) {
                     library.functions.read(
-                        handle, mapID.space, mapID.partition, kv_span(key), maximumBytes, callback, $0, error)
+                        handle, mapID.keySpace, mapID.partition, kv_span(key), neededBytes, callback, $0, error)
                 }
             }
         }
@@ -39,12 +40,13 @@ final class PluginStore: RawStore, @unchecked Sendable {
 
     func scan(_ range: RawRange, visit: (Bytes, Bytes) -> Bool) throws(StorageError) {
         struct Visitor { let visit: (Bytes, Bytes) -> Bool }
+        /// Receives a pointer to the `Visitor`, a key and its value. Returns 0 to continue the scan.
         let callback: kv_visit = {
             $0?.assumingMemoryBound(to: Visitor.self).pointee.visit($1.buffer, $2.buffer) == true ? 0 : 1
         }
         var request = kv_scan(
             partition: range.partition, reserved: 0, after: kv_span(range.after), prefix: kv_span(range.prefix),
-            max_bytes: range.maximumBytes)
+            max_bytes: range.neededBytes)
         try call("cannot scan a partition") { error in
             withoutActuallyEscaping(visit) { visit in
                 var visitor = Visitor(visit: visit)
@@ -61,7 +63,7 @@ final class PluginStore: RawStore, @unchecked Sendable {
             switch operation {
             case .write(let mapID, let key, let value):
                 result.kind = UInt32(value == nil ? KV_DELETE : KV_PUT)
-                (result.space, result.partition, result.key) = (mapID.space, mapID.partition, kv_span(key))
+                (result.space, result.partition, result.key) = (mapID.keySpace, mapID.partition, kv_span(key))
                 if let value { result.value = kv_span(value) }
             case .wipe(let partition):
                 (result.kind, result.partition) = (UInt32(KV_WIPE), partition)
@@ -111,7 +113,7 @@ final class PluginStore: RawStore, @unchecked Sendable {
 }
 
 extension RawMapID {
-    fileprivate var space: UInt32 { UInt32(isMetadata ? KV_METADATA : KV_RECORDS) }
+    fileprivate var keySpace: UInt32 { UInt32(isMetadata ? KV_METADATA : KV_RECORDS) }
 }
 
 extension kv_span {

@@ -35,7 +35,7 @@ public enum FolderMarker {
                 free(resolved)
             }
             let type = try type?(context) ?? factory.type
-            try check(directory: context.path, type: type, partitions: context.partitions)
+            try checkOrWriteMarker(directory: context.path, type: type, partitions: context.partitions)
             return try factory.open(context)
         }
     }
@@ -68,7 +68,7 @@ public enum FolderMarker {
         try FileReplacement.write(Array(text.utf8), to: "\(directory)/\(fileName)")
     }
 
-    private static func check(directory: String, type: String, partitions: Int) throws(StorageError) {
+    private static func checkOrWriteMarker(directory: String, type: String, partitions: Int) throws(StorageError) {
         guard let found = try readMarker(directory), try !isEmpty(directory) else {
             return try write(format: baseFormat, type: type, partitions: partitions, in: directory)
         }
@@ -108,7 +108,7 @@ public enum FolderMarker {
             let parts = line.split(separator: " ", maxSplits: 1)
             if parts.count == 2 { fields[parts[0]] = parts[1] }
         }
-        guard let found = [baseFormat, splitValuesFormat].first(where: { fields["format"] == "\($0)" }),
+        guard let format = [baseFormat, splitValuesFormat].first(where: { fields["format"] == "\($0)" }),
             let type = fields["type"], let partitions = fields["partitions"].flatMap({ Int($0) })
         else {
             throw StorageError(
@@ -119,10 +119,11 @@ public enum FolderMarker {
                 """,
                 path: path)
         }
-        return (found, String(type), partitions)
+        return (format, String(type), partitions)
     }
 
-    /// Whether the directory holds no backend data: nothing but the marker, `lost+found`, and the node's `.kv` entries.
+    /// Whether the directory holds no backend data: nothing but the marker, `lost+found`, and the node's `.kv`
+    /// entries.
     /// - Throws: if the directory can't be listed, because its content is then unknown.
     private static func isEmpty(_ directory: String) throws(StorageError) -> Bool {
         guard let stream = opendir(directory) else { throw errorFromErrno("cannot list the directory", directory) }

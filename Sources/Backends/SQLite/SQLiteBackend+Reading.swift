@@ -44,7 +44,7 @@ extension SQLiteBackend {
     /// See `StorageBackend.scan`. O(log n + limit).
     public func scan(_ request: ScanRequest) throws(StorageError) -> ScanPage {
         let after = request.after.flatMap { $0.bytes.lexicographicallyPrecedes(request.prefix) ? nil : $0.bytes }
-        let queryKind = SQLiteSchema.Query.scan(values: request.values, inclusive: after == nil)
+        let queryKind = SQLiteSchema.Query.scan(withValues: request.values, includingStart: after == nil)
         return try query(queryKind) { statement throws(SQLiteError) in
             try statement.bind(1, Int64(request.partition.rawValue))
             try statement.bind(2, text: after ?? request.prefix)

@@ -12,7 +12,7 @@ extension SQLiteBackend {
         try fileIdentities.requireUnchanged()
         var statistics = BackendStatistics(
             keys: try queryNumber(.recordCount), bytesOnDisk: SQLiteFiles.diskUsage(of: file) + logBytes,
-            bytesFree: try SQLiteFiles.freeBytes(at: path), details: [("log_bytes", logBytes)],
+            bytesFree: try SQLiteFiles.freeBytes(at: directoryPath), details: [("log_bytes", logBytes)],
             bytesReusable: reusableBytes,
             notice: isLogPinned.load(ordering: .relaxed) ? pinnedLogNotice(logBytes) : "")
         statistics.isKeyCountExact = true

@@ -39,7 +39,7 @@ public final class SQLiteBackend: StorageBackend {
 
     private let partitions: Int
     /// The path of the data directory.
-    let path: String
+    let directoryPath: String
     /// The path of the database file.
     let file: String
     let fileIdentities: SQLiteFileIdentities
@@ -58,30 +58,30 @@ public final class SQLiteBackend: StorageBackend {
     /// - Throws: `.damaged`, `.foreign`, `.readOnly`, `.full`, `.inUse`, `.invalid` for an invalid option, `.io`.
     public init(_ context: BackendContext) throws(StorageError) {
         partitions = context.partitions
-        path = context.path
-        file = "\(path)/\(SQLiteSchema.fileName)"
+        directoryPath = context.path
+        file = "\(directoryPath)/\(SQLiteSchema.fileName)"
         let readerCount = Int(try SQLiteBackend.readersOption.integer(in: context.options))
         try SQLiteFiles.create(file)
         // Keeps a write to the memory-mapped WAL index (the `-shm` file) from crashing the process on a full disk. The
         // call needs a byte that every process using the file locks, which is byte 128 (UNIX_SHM_DMS in SQLite's
         // os_unix.c).
         kv_faults_protect_mapping("\(SQLiteSchema.fileName)-shm", 128)
-        let opened: SQLiteWriter
+        let openedWriter: SQLiteWriter
         do throws(SQLiteError) {
-            opened = try SQLiteWriter(SQLiteConnection(file, .writing))
+            openedWriter = try SQLiteWriter(SQLiteConnection(file, .writing))
         } catch {
             throw error.storageError("cannot open the database", path: file)
         }
         let permittedFormat = SQLiteFormat(level: context.level)
-        try SQLiteSchema.prepare(opened.connection, formatIfNew: permittedFormat, path: file)
-        let format = opened.connection.format
+        try SQLiteSchema.setUp(openedWriter.connection, formatIfNew: permittedFormat, path: file)
+        let format = openedWriter.connection.format
         isFormatOutdated = Atomic(format.rawValue < permittedFormat.rawValue)
-        try opened.makeLogDurable(of: file)
-        try opened.requireNotTruncated(file)
-        try opened.requireConsistentPages(file)
-        try SQLiteFiles.sync(path)
+        try openedWriter.makeLogDurable(of: file)
+        try openedWriter.requireNotTruncated(file)
+        try openedWriter.requireConsistentPages(file)
+        try SQLiteFiles.syncLogAndDirectory(directoryPath)
         fileIdentities = try SQLiteFileIdentities(database: file)
-        writer = Mutex(opened)
+        writer = Mutex(openedWriter)
         readers = (0..<readerCount).map { _ in SQLiteReader() }
         for reader in readers {
             do throws(SQLiteError) {
@@ -161,7 +161,7 @@ public final class SQLiteBackend: StorageBackend {
             } catch {
                 switch error {
                 case .rolledBack(let error): throw error.storageError("cannot write the batch", path: file)
-                case .unknown(let error): throw poison("the commit failed", error)
+                case .unknown(let error): throw poisonUnlessCorruption("the commit failed", error)
                 }
             }
             try checkpoint(writer)
@@ -176,7 +176,7 @@ public final class SQLiteBackend: StorageBackend {
         do throws(SQLiteError) {
             if truncates { try writer.truncateLog() } else { try writer.checkpointIfLong() }
         } catch {
-            throw poison("the checkpoint failed", error)
+            throw poisonUnlessCorruption("the checkpoint failed", error)
         }
         isLogPinned.store(writer.isLogPinned, ordering: .relaxed)
     }
@@ -188,7 +188,7 @@ public final class SQLiteBackend: StorageBackend {
     /// - The disk has less free space than the log occupies. The log keeps the space that it once needed, up to
     ///   `journal_size_limit`, so it is truncated to release that space for values.
     func checkpointIfNeeded() throws(StorageError) {
-        let isLowOnSpace = try SQLiteFiles.diskUsage(of: "\(file)-wal") > SQLiteFiles.freeBytes(at: path)
+        let isLowOnSpace = try SQLiteFiles.diskUsage(of: "\(file)-wal") > SQLiteFiles.freeBytes(at: directoryPath)
         guard isLowOnSpace || isLogPinned.load(ordering: .relaxed) else { return }
         try writer.withLockIfAvailable { writer throws(StorageError) in
             // After a failed sync, it is unknown which parts of the log are on disk, so the log must not be
@@ -198,7 +198,7 @@ public final class SQLiteBackend: StorageBackend {
         }
     }
 
-    private func poison(_ failure: String, _ error: SQLiteError) -> StorageError {
+    private func poisonUnlessCorruption(_ failure: String, _ error: SQLiteError) -> StorageError {
         // Corruption does not poison the backend: no sync has failed, so intact records stay readable.
         if error.isCorruption { return error.storageError(failure, path: file) }
         isPoisoned.store(true, ordering: .relaxed)
@@ -251,7 +251,9 @@ extension SQLiteBackend: UpgradableBackend {
             // The migration needs extra space, because the copy of the table is written to the log and then to the
             // database.
             let bytes = try usedBytes()
-            guard bytes <= SQLiteBackend.maximumMigrationBytes, try SQLiteFiles.freeBytes(at: path) >= 3 * bytes else {
+            guard bytes <= SQLiteBackend.maximumMigrationBytes,
+                try SQLiteFiles.freeBytes(at: directoryPath) >= 3 * bytes
+            else {
                 return
             }
             do throws(SQLiteWriter.Failure) {
@@ -260,7 +262,7 @@ extension SQLiteBackend: UpgradableBackend {
                 switch error {
                 case .rolledBack(let error) where error.isDiskFull: return
                 case .rolledBack(let error): throw error.storageError("cannot migrate the database", path: file)
-                case .unknown(let error): throw poison("the migration failed", error)
+                case .unknown(let error): throw poisonUnlessCorruption("the migration failed", error)
                 }
             }
             isFormatOutdated.store(false, ordering: .relaxed)

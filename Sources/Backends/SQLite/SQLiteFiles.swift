@@ -41,7 +41,7 @@ enum SQLiteFiles {
     ///
     /// Opening the backend normally truncates the log. If the truncation were not synced, the beginning of the old log,
     /// left incomplete by a failed sync, might reappear. SQLite syncs the directory too, but doesn't report a failure.
-    static func sync(_ directory: String) throws(StorageError) {
+    static func syncLogAndDirectory(_ directory: String) throws(StorageError) {
         try sync("\(directory)/\(SQLiteSchema.fileName)-wal", O_RDWR)
         try sync(directory, O_RDONLY | O_DIRECTORY)
     }

@@ -8,6 +8,7 @@ import CSQLite
 struct SQLitePreallocator {
     /// The size of the database in pages at the last commit.
     private var committedPages: Int64?
+    /// The size of the database in pages in the open transaction.
     private var pendingPages: Int64?
 
     /// Reads the size of the database, unless it is already cached. Call at the start of a transaction.

@@ -30,7 +30,7 @@ enum SQLiteSchema {
     /// Configures the write connection, and creates the tables if the database is new.
     /// - Parameter formatIfNew: the format for a new database. The connection is set to the database's actual format.
     /// - Throws: `.foreign` if the database belongs to another application or has a newer format.
-    static func prepare(_ connection: SQLiteConnection, formatIfNew: SQLiteFormat, path: String) throws(StorageError) {
+    static func setUp(_ connection: SQLiteConnection, formatIfNew: SQLiteFormat, path: String) throws(StorageError) {
         do throws(SQLiteError) {
             // `synchronous = FULL` syncs the log at every commit.
             //
@@ -94,11 +94,12 @@ enum SQLiteSchema {
         case scanFrom, scanAfter, scanKeysFrom, scanKeysAfter
         /// Stores a record, and calls `SQLiteWriter.replacementCounterFunction` if the key already had a record.
         case put
+        /// Replaces a key's record. Does nothing if the key has none.
         case update
         case purge, wipeRecords, wipeMetadata, putMetadata, removeMetadata, addToCount
 
-        static func scan(values: Bool, inclusive: Bool) -> Query {
-            switch (values, inclusive) {
+        static func scan(withValues: Bool, includingStart: Bool) -> Query {
+            switch (withValues, includingStart) {
             case (true, true): .scanFrom
             case (true, false): .scanAfter
             case (false, true): .scanKeysFrom
@@ -128,8 +129,8 @@ enum SQLiteSchema {
             case .readVersion: "SELECT \(headerColumns) \(fromClause) AND i.key = ?2"
             case .scanKeysFrom: "\(selectKeys) AND i.key >= ?2 ORDER BY i.key"
             case .scanKeysAfter: "\(selectKeys) AND i.key > ?2 ORDER BY i.key"
-            case .put: Query.put(checksum: checksum)
-            case .update: Query.update(checksum: checksum)
+            case .put: Query.putSQL(checksum: checksum)
+            case .update: Query.updateSQL(checksum: checksum)
             default: nil
             }
         }
@@ -148,12 +149,12 @@ enum SQLiteSchema {
             case .pages: "PRAGMA page_count"
             case .pageSize: "PRAGMA page_size"
             case .overflowPercent: SQLiteMigrationAdvice.overflowQuery
-            case .scanFrom: Query.scan(", value", ">=")
-            case .scanAfter: Query.scan(", value", ">")
-            case .scanKeysFrom: Query.scan("", ">=")
-            case .scanKeysAfter: Query.scan("", ">")
-            case .put: Query.put(checksum: "?7")
-            case .update: Query.update(checksum: "?7")
+            case .scanFrom: Query.scanSQL(", value", ">=")
+            case .scanAfter: Query.scanSQL(", value", ">")
+            case .scanKeysFrom: Query.scanSQL("", ">=")
+            case .scanKeysAfter: Query.scanSQL("", ">")
+            case .put: Query.putSQL(checksum: "?7")
+            case .update: Query.updateSQL(checksum: "?7")
             case .purge: "DELETE FROM records WHERE partition = ?1 AND key = ?2"
             case .wipeRecords: "DELETE FROM records WHERE partition = ?1"
             case .wipeMetadata: "DELETE FROM metadata WHERE partition = ?1"
@@ -164,7 +165,7 @@ enum SQLiteSchema {
             }
         }
 
-        private static func put(checksum: String) -> String {
+        private static func putSQL(checksum: String) -> String {
             """
             INSERT INTO records (partition, key, \(headerColumns), value) VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8)
                 ON CONFLICT (partition, key) DO UPDATE SET ballot_counter = ?3, ballot_node = ?4, sequence = ?5,
@@ -172,7 +173,7 @@ enum SQLiteSchema {
             """
         }
 
-        private static func update(checksum: String) -> String {
+        private static func updateSQL(checksum: String) -> String {
             """
             UPDATE records SET ballot_counter = ?3, ballot_node = ?4, sequence = ?5, expires_at_ms = ?6,
                 checksum = \(checksum), value = ?8 WHERE partition = ?1 AND key = ?2
@@ -180,9 +181,9 @@ enum SQLiteSchema {
         }
 
         /// The SQL of a scan. It uses `typeof`, which does not load the value, unlike `IS NULL`.
-        private static func scan(_ value: String, _ comparison: String) -> String {
+        private static func scanSQL(_ valueColumn: String, _ comparison: String) -> String {
             """
-            SELECT \(headerColumns), typeof(value) = 'null', key\(value) FROM records
+            SELECT \(headerColumns), typeof(value) = 'null', key\(valueColumn) FROM records
                 WHERE partition = ?1 AND key \(comparison) ?2 ORDER BY key
             """
         }

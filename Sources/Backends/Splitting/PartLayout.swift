@@ -25,6 +25,7 @@ struct PartLayout: Sendable {
         withUnsafeBytes(of: random.littleEndian) { Array($0) } + signature
     }
 
+    /// Whether the value has the length and signature of a stub, with any secret.
     static func hasSignature(_ value: [UInt8]?) -> Bool {
         guard let value, value.count == stubLength else { return false }
         return value[8..<secretLength].elementsEqual(signature)
@@ -78,11 +79,11 @@ struct PartLayout: Sendable {
     /// Returns a function that maps a part's index to its key.
     func partKeys(of key: Key, in partition: PartitionID, _ version: Version, _ stub: Stub) -> (Int) -> Key {
         let versionText = "\(version.ballot.counter).\(version.ballot.node.rawValue).\(version.sequence)"
-        let start =
+        let keyPrefix =
             prefix + "\(String(ownerHash(key), radix: 16))/\(versionText)-\(stub.checksum)-\(stub.partCount)/".utf8
         // The hash tag is needed because a backend may derive the partition from the key. Use the first number that
         // hashes to this partition; the numbers below a million cover all slots.
         let tag = (0..<1_000_000).first { Key(unchecked: Array("\($0)".utf8)).partition(of: partitions) == partition }
-        return { Key(unchecked: start + "\($0){\(tag ?? 0)}".utf8) }
+        return { Key(unchecked: keyPrefix + "\($0){\(tag ?? 0)}".utf8) }
     }
 }

@@ -71,7 +71,7 @@ package final class SplittingBackend: StorageBackend {
                     throw Self.lostSecretError
                 }
                 if page.isLast { break }
-                request.after = try Self.continuation(of: page, after: request.after)
+                request.after = try Self.resumeKey(of: page, after: request.after)
             }
         }
     }
@@ -93,7 +93,7 @@ package final class SplittingBackend: StorageBackend {
                     if let ownerHash = layout.ownerHash(ofPart: key) { index.insert(key, partition, ownerHash) }
                 }
                 guard !page.isLast else { return }
-                request.after = try Self.continuation(of: page, after: request.after)
+                request.after = try Self.resumeKey(of: page, after: request.after)
             }
         } catch  where error.code == .damaged {
             // The background scrub reports the corruption. Until the replica is rebuilt, unindexed parts only waste
@@ -101,7 +101,7 @@ package final class SplittingBackend: StorageBackend {
         }
     }
 
-    private static func continuation(of page: ScanPage, after: Key?) throws(StorageError) -> Key {
+    private static func resumeKey(of page: ScanPage, after: Key?) throws(StorageError) -> Key {
         guard let last = page.entries.last?.key, after.map({ $0 < last }) ?? true else {
             throw StorageError(.damaged, "the backend returned keys out of order")
         }
@@ -165,7 +165,7 @@ package final class SplittingBackend: StorageBackend {
             }
             let page = try hidingParts(stored, request, layout)
             guard page.entries.isEmpty, !page.isLast, let layout else { return page }
-            let last = try Self.continuation(of: stored, after: request.after)
+            let last = try Self.resumeKey(of: stored, after: request.after)
             request.after = last.hasPrefix(layout.prefix) ? max(last, layout.partKeysUpperBound) : last
         }
     }

@@ -32,13 +32,13 @@ struct BenchDirectory: Sendable {
         try BenchDirectory.walk(path) { entry, status in
             status.st_mode & S_IFMT == S_IFDIR ? rmdir(entry) == 0 : unlink(entry) == 0
         }
-        guard rmdir(path) == 0 else { throw BenchDirectory.failure("cannot be removed", path) }
+        guard rmdir(path) == 0 else { throw BenchDirectory.errnoError("cannot be removed", path) }
     }
 
     /// Calls `body` recursively for every entry in `directory`, visiting a directory's contents before the directory.
     /// If `body` returns `false`, the walk throws an error that the entry cannot be removed.
     private static func walk(_ directory: String, _ body: (String, stat) -> Bool) throws(StorageError) {
-        guard let stream = opendir(directory) else { throw failure("cannot be listed", directory) }
+        guard let stream = opendir(directory) else { throw errnoError("cannot be listed", directory) }
         var names: [String] = []
         while let entry = readdir(stream) {
             let name = withUnsafeBytes(of: &entry.pointee.d_name) {
@@ -50,13 +50,13 @@ struct BenchDirectory: Sendable {
         for name in names {
             let entry = "\(directory)/\(name)"
             var status = stat()
-            guard lstat(entry, &status) == 0 else { throw failure("cannot be inspected", entry) }
+            guard lstat(entry, &status) == 0 else { throw errnoError("cannot be inspected", entry) }
             if status.st_mode & S_IFMT == S_IFDIR { try walk(entry, body) }
-            guard body(entry, status) else { throw failure("cannot be removed", entry) }
+            guard body(entry, status) else { throw errnoError("cannot be removed", entry) }
         }
     }
 
-    private static func failure(_ problem: String, _ path: String) -> StorageError {
+    private static func errnoError(_ problem: String, _ path: String) -> StorageError {
         StorageError(.io, "a benchmark directory \(problem)", cause: String(cString: strerror(errno)), path: path)
     }
 }

@@ -48,8 +48,8 @@ package struct BenchPlan: Sendable {
 
     package init() {}
 
-    package func keyCount(size: Int) -> Int {
-        max(writerCounts.count, min(maximumKeyCount, maximumStoreBytes / max(size, 1)))
+    package func keyCount(valueBytes: Int) -> Int {
+        max(writerCounts.count, min(maximumKeyCount, maximumStoreBytes / max(valueBytes, 1)))
     }
 
     /// - Throws: `.invalid`, naming the parameter that is out of range.
@@ -100,9 +100,9 @@ package struct BenchResult: Sendable {
     package var cpuSeconds = 0.0
     package var latency = LatencyHistogram()
     /// The bytes of keys and values that were submitted for storage.
-    package var bytesStored: UInt64 = 0
+    package var bytesSubmitted: UInt64 = 0
     /// The bytes that this process wrote to disks according to the kernel; `nil` if the kernel doesn't count them.
-    package var bytesWritten: UInt64?
+    package var diskBytesWritten: UInt64?
     /// The bytes allocated in the directory after the measurement.
     package var bytesOnDisk: UInt64?
     /// The number of keys that occupy `bytesOnDisk`. A slow store may have fewer keys than planned, because the `load`

@@ -27,7 +27,7 @@ package struct BenchPlot {
     var svg: String {
         let values = entries.flatMap(\.values).filter { $0 > 0 }
         guard let low = values.min(), let high = values.max() else { return "" }
-        let (first, last) = BenchPlot.decades(low, high)
+        let (first, last) = BenchPlot.exponentRange(low, high)
         let height = Double(entries.count) * BenchPlot.rowHeight + 30
         var text = """
             <figure><figcaption>\(HTMLText.escape(caption))</figcaption>
@@ -39,13 +39,13 @@ package struct BenchPlot {
             let fraction = (BenchPlot.log10(value) - Double(first)) / Double(last - first)
             return BenchPlot.labelWidth + fraction * BenchPlot.plotWidth
         }
-        for decade in first...last {
-            let position = BenchPlot.coordinate(x(BenchPlot.powerOfTen(decade)))
+        for exponent in first...last {
+            let position = BenchPlot.coordinate(x(BenchPlot.powerOfTen(exponent)))
             text +=
                 "<line class=\"grid\" x1=\"\(position)\" x2=\"\(position)\" y1=\"4\" y2=\"\(BenchPlot.coordinate(height - 24))\"/>"
             text +=
                 "<text class=\"tick\" x=\"\(position)\" y=\"\(BenchPlot.coordinate(height - 8))\" text-anchor=\"middle\">"
-            text += "\(HTMLText.escape(format(BenchPlot.powerOfTen(decade))))</text>\n"
+            text += "\(HTMLText.escape(format(BenchPlot.powerOfTen(exponent))))</text>\n"
         }
         for (row, entry) in entries.enumerated() {
             let y = BenchPlot.coordinate(Double(row) * BenchPlot.rowHeight + 14)
@@ -69,17 +69,17 @@ package struct BenchPlot {
     }
 
     /// Returns the exponents of the two powers of ten that enclose the values. The exponents differ by at least 1.
-    private static func decades(_ low: Double, _ high: Double) -> (Int, Int) {
+    private static func exponentRange(_ low: Double, _ high: Double) -> (Int, Int) {
         let first = Int(log10(low).rounded(.down))
         return (first, max(first + 1, Int(log10(high).rounded(.up))))
     }
 
     private static func coordinate(_ value: Double) -> String { BenchFormat.decimals(value, 1) }
 
-    private static func powerOfTen(_ decade: Int) -> Double {
+    private static func powerOfTen(_ exponent: Int) -> Double {
         var value = 1.0
-        for _ in 0..<abs(decade) { value *= 10 }
-        return decade < 0 ? 1 / value : value
+        for _ in 0..<abs(exponent) { value *= 10 }
+        return exponent < 0 ? 1 / value : value
     }
 
     /// The decimal logarithm, which the standard library lacks. Accurate to a tenth of a pixel.

@@ -54,17 +54,18 @@ extension BenchReport {
         return text + "</table></div>\n"
     }
 
-    private func section(_ size: Int) -> String {
+    private func section(_ valueBytes: Int) -> String {
         let parts = BenchMix.allCases.filter(plan.mixes.contains).map { mix in
-            let rows = cells.filter { $0.valueBytes == size && $0.mix == mix }.flatMap(rows(of:))
+            let rows = cells.filter { $0.valueBytes == valueBytes && $0.mix == mix }.flatMap(rows(of:))
             guard !rows.isEmpty else { return "" }
             return """
-                <h3>\(mix.rawValue), values of \(size) bytes</h3><div class="plots">\(ratePlot(rows))\(latencyPlot(rows))</div>
+                <h3>\(mix.rawValue), values of \(valueBytes) bytes</h3><div class="plots">\(ratePlot(rows))\(latencyPlot(rows))</div>
                 <details><summary>All results</summary>\(HTMLText.table(BenchReport.columns, rows.map(columnValues)))</details>
 
                 """
         }
-        return "<h2>Values of \(size) bytes, up to \(plan.keyCount(size: size)) keys</h2>\n" + parts.joined()
+        return "<h2>Values of \(valueBytes) bytes, up to \(plan.keyCount(valueBytes: valueBytes)) keys</h2>\n"
+            + parts.joined()
     }
 
     private func ratePlot(_ rows: [Row]) -> String {
@@ -81,16 +82,18 @@ extension BenchReport {
     }
 
     private func latencyPlot(_ rows: [Row]) -> String {
-        let time = { (nanoseconds: Double) in BenchFormat.duration(nanoseconds: nanoseconds) }
+        let formatTime = { (nanoseconds: Double) in BenchFormat.duration(nanoseconds: nanoseconds) }
         let entries = rows.map { row in
             let latency = row.latency
-            let metrics = [0.5, 0.99, 0.999].map { Double(latency.percentile($0)) }
+            let percentiles = [0.5, 0.99, 0.999].map { Double(latency.percentile($0)) }
             return BenchPlot.Entry(
-                label: label(row), values: metrics, markerIndex: 0, isBaseline: isBaseline(row),
-                tooltip: "\(label(row)): p50 \(time(metrics[0])), p99 \(time(metrics[1])), p99.9 \(time(metrics[2]))")
+                label: label(row), values: percentiles, markerIndex: 0, isBaseline: isBaseline(row),
+                tooltip:
+                    "\(label(row)): p50 \(formatTime(percentiles[0])), p99 \(formatTime(percentiles[1])), p99.9 \(formatTime(percentiles[2]))"
+            )
         }
         return BenchPlot(
-            caption: "Latency: p50, and a line to p99.9 (logarithmic)", entries: entries, format: time
+            caption: "Latency: p50, and a line to p99.9 (logarithmic)", entries: entries, format: formatTime
         ).svg
     }
 

@@ -11,16 +11,19 @@ extension BenchReport {
     /// apply.
     func columnValues(_ row: Row) -> [String] {
         let latency = row.latency
-        let time = { (fraction: Double) in BenchFormat.duration(nanoseconds: Double(latency.percentile(fraction))) }
-        let ratio = { (spread: BenchSpread?) in spread.map { BenchFormat.spread($0, BenchFormat.ratio) } ?? "" }
-        let storesBytes = row.rounds.contains { $0.bytesStored > 0 }
+        let percentileText = { (fraction: Double) in
+            BenchFormat.duration(nanoseconds: Double(latency.percentile(fraction)))
+        }
+        let ratioText = { (spread: BenchSpread?) in spread.map { BenchFormat.spread($0, BenchFormat.ratio) } ?? "" }
+        let storesBytes = row.rounds.contains { $0.bytesSubmitted > 0 }
         return [
             row.contender, String(row.cell.writers), BenchFormat.spread(row.rate, BenchFormat.number),
-            ratio(timeRatio(row)), BenchFormat.duration(nanoseconds: row.cpuTimePerOperation.median * 1e9),
-            ratio(cpuRatio(row)), time(0.5), time(0.95), time(0.99), time(0.999),
+            ratioText(timeRatio(row)), BenchFormat.duration(nanoseconds: row.cpuTimePerOperation.median * 1e9),
+            ratioText(cpuRatio(row)), percentileText(0.5), percentileText(0.95), percentileText(0.99),
+            percentileText(0.999),
             BenchFormat.duration(nanoseconds: Double(latency.maximum)),
             storesBytes ? row.writeAmplification.map(BenchFormat.number) ?? "n/a" : "",
-            row.cell.mix.hasWrites ? row.storedKeys.map { BenchFormat.thousands(Int64($0)) } ?? "n/a" : "",
+            row.cell.mix.hasWrites ? row.storedKeys.map { BenchFormat.groupedDigits(Int64($0)) } ?? "n/a" : "",
             row.cell.mix.hasWrites ? row.bytesPerKey.map(BenchFormat.bytes) ?? "n/a" : "",
             row.privateMemoryGrowth.map(BenchFormat.bytes) ?? "n/a",
             row.mappedMemoryGrowth.map(BenchFormat.bytes) ?? "n/a",
@@ -35,8 +38,10 @@ extension BenchReport {
             for mix in BenchMix.allCases where plan.mixes.contains(mix) {
                 let rows = cells.filter { $0.valueBytes == size && $0.mix == mix }.flatMap(rows(of:))
                 guard !rows.isEmpty else { continue }
-                lines += ["", "\(mix.rawValue), values of \(size) bytes, up to \(plan.keyCount(size: size)) keys"]
-                lines += BenchFormat.aligned([BenchReport.columns] + rows.map(columnValues))
+                lines += [
+                    "", "\(mix.rawValue), values of \(size) bytes, up to \(plan.keyCount(valueBytes: size)) keys",
+                ]
+                lines += BenchFormat.alignedTable([BenchReport.columns] + rows.map(columnValues))
             }
         }
         return (lines + ["", BenchReport.purpose]).joined(separator: "\n") + "\n"

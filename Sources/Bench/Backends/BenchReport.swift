@@ -26,9 +26,9 @@ package struct BenchReport: Sendable {
             var written: UInt64 = 0
             var stored: UInt64 = 0
             for round in rounds {
-                guard let bytes = round.bytesWritten else { return nil }
+                guard let bytes = round.diskBytesWritten else { return nil }
                 written += bytes
-                stored += round.bytesStored
+                stored += round.bytesSubmitted
             }
             return stored > 0 ? Double(written) / Double(stored) : nil
         }
@@ -101,6 +101,8 @@ package struct BenchReport: Sendable {
         }
     }
 
+    /// Returns the median and range of the per-round ratios. `divide` receives a round's result for `row`, and then the
+    /// baseline's.
     private func ratio(_ row: Row, _ divide: (BenchResult, BenchResult) -> Double?) -> BenchSpread? {
         guard let name = contenders.first(where: { $0.name == row.contender })?.baseline,
             let base = rows.first(where: { $0.cell == row.cell && $0.contender == name })

@@ -33,11 +33,13 @@ package struct BenchRunner: Sendable {
 
     /// Returns the cells of one value size, in the order in which they run. `part` is the index of the cell's number of
     /// writers in the sorted `plan.writerCounts`.
-    private func cells(size: Int) -> [(cell: BenchCell, part: Int)] {
+    private func cells(valueBytes: Int) -> [(cell: BenchCell, part: Int)] {
         BenchMix.allCases.filter(plan.mixes.contains).flatMap { mix in
             // Each cell of the `load` mix starts with an empty store and fills it. Every other cell reuses the store of
             // the cell before it.
-            plan.writerCounts.sorted().enumerated().map { (BenchCell(valueBytes: size, mix: mix, writers: $1), $0) }
+            plan.writerCounts.sorted().enumerated().map {
+                (BenchCell(valueBytes: valueBytes, mix: mix, writers: $1), $0)
+            }
         }
     }
 
@@ -47,12 +49,12 @@ package struct BenchRunner: Sendable {
     package func run(progress: (Progress) -> Void = { _ in }) throws(StorageError) -> BenchReport {
         var report = BenchReport(plan: plan, contenders: contenders, machine: HostInfo.description(of: directory))
         var done = 0
-        let total = plan.valueSizes.map { cells(size: $0).count }.reduce(0, +) * contenders.count * plan.rounds
+        let total = plan.valueSizes.map { cells(valueBytes: $0).count }.reduce(0, +) * contenders.count * plan.rounds
         for size in plan.valueSizes {
-            let keys = BenchKeys(count: plan.keyCount(size: size))
+            let keys = BenchKeys(count: plan.keyCount(valueBytes: size))
             for round in 0..<plan.rounds {
                 try withStores(keys, size: size, round: round) { stores throws(StorageError) in
-                    for (cell, writerCountIndex) in cells(size: size) {
+                    for (cell, writerCountIndex) in cells(valueBytes: size) {
                         for store in stores {
                             progress(
                                 Progress(

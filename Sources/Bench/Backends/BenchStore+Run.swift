@@ -9,7 +9,7 @@ extension BenchStore {
         case .load:
             var next = 0
             return try write(plan) { workload in
-                let end = min(next + cell.writers, workload.count)
+                let end = min(next + cell.writers, workload.keyCount)
                 defer { next = end }
                 return workload.puts(next..<end)
             }
@@ -17,11 +17,11 @@ extension BenchStore {
             return try write(plan) { workload in workload.puts(workload.randomIndexes(cell.writers)) }
         case .delete:
             // There is a delete cell for each number of writers, so each cell deletes a separate share of the keys.
-            let parts = plan.writerCounts.count
-            var next = workload.count * writerCountIndex / parts
-            let last = workload.count * (writerCountIndex + 1) / parts
+            let shareCount = plan.writerCounts.count
+            var next = workload.keyCount * writerCountIndex / shareCount
+            let shareEnd = workload.keyCount * (writerCountIndex + 1) / shareCount
             return try write(plan) { workload in
-                let end = min(next + cell.writers, last)
+                let end = min(next + cell.writers, shareEnd)
                 defer { next = end }
                 return workload.purges(next..<end)
             }
@@ -58,7 +58,7 @@ extension BenchStore {
         // The caller of any operation waits for the whole batch.
         result.latency.record(elapsed, count: batch.count)
         for case .put(_, let key, let record) in batch {
-            result.bytesStored += UInt64(key.bytes.count + (record.value?.count ?? 0))
+            result.bytesSubmitted += UInt64(key.bytes.count + (record.value?.count ?? 0))
         }
     }
 
@@ -69,9 +69,9 @@ extension BenchStore {
         while result.seconds < plan.secondsPerCell, result.operations < plan.maximumOperationsPerCell {
             let cpuStart = BenchClock.threadCPUTime()
             for _ in 0..<halfOfWriters {
-                let index = workload.random.below(workload.count)
+                let index = workload.random.below(workload.keyCount)
                 let start = BenchClock.now()
-                _ = try reader.read(workload.keys.partitions[index], workload.keys.keys[index])
+                _ = try reader.readValueLength(workload.keys.partitions[index], workload.keys.keys[index])
                 let elapsed = BenchClock.now() - start
                 result.seconds += Double(elapsed) / 1e9
                 result.latency.record(elapsed)
@@ -165,7 +165,7 @@ struct ReadLoop: Sendable {
     @inline(__always)
     private mutating func read(_ reader: any BenchReader) throws(StorageError) {
         let index = random.below(keys.keys.count)
-        let found = try reader.read(keys.partitions[index], keys.keys[index])
+        let found = try reader.readValueLength(keys.partitions[index], keys.keys[index])
         guard found == values.length(index) else { throw ReadLoop.lostRecordsError(keys.keys[index]) }
     }
 
@@ -176,7 +176,7 @@ struct ReadLoop: Sendable {
                 partition: keys.partitions[index], after: keys.keys[index], limit: BenchPlan.entriesPerPage)
             let cpuStart = BenchClock.threadCPUTime()
             let start = BenchClock.now()
-            let found = try reader.scan(request)
+            let found = try reader.scanEntryCount(request)
             let elapsed = BenchClock.now() - start
             result.cpuSeconds += Double(BenchClock.threadCPUTime() - cpuStart) / 1e9
             result.seconds += Double(elapsed) / 1e9

@@ -10,6 +10,7 @@ final class BenchStore {
     private var directory: BenchDirectory
     private var hasDirectory = true
     private var isOpen = true
+    /// The open backend or baseline that receives the calls.
     private(set) var target: any BenchTarget
     var workload: BenchWorkload
 
@@ -98,13 +99,13 @@ final class BenchStore {
         var result = try run(cell, plan, writerCountIndex: writerCountIndex)
         if cell.mix.hasWrites {
             if let writtenBefore, let now = HostInfo.bytesWritten(ifCountedFor: parentDirectory) {
-                result.bytesWritten = now - writtenBefore
+                result.diskBytesWritten = now - writtenBefore
             }
             result.bytesOnDisk = try directory.allocatedBytes()
-            result.storedKeys = workload.count - workload.missingIndexes.count
+            result.storedKeys = workload.keyCount - workload.missingIndexes.count
         }
         if let memoryBefore, let now = HostInfo.residentMemory() {
-            result.privateMemoryGrowth = now.own - memoryBefore.own
+            result.privateMemoryGrowth = now.anonymous - memoryBefore.anonymous
             result.mappedMemoryGrowth = now.mapped - memoryBefore.mapped
         }
         try verify(after: "\(cell.mix.rawValue) with \(cell.writers) writers and values of \(cell.valueBytes) bytes")
@@ -114,7 +115,7 @@ final class BenchStore {
     /// Compares an evenly spaced sample of keys with their expected records.
     func verify(after work: String) throws(StorageError) {
         let reader = try target.makeReader()
-        for index in stride(from: 0, to: workload.count, by: max(1, workload.count / 50)) {
+        for index in stride(from: 0, to: workload.keyCount, by: max(1, workload.keyCount / 50)) {
             let found = try reader.record(workload.keys.partitions[index], workload.keys.keys[index])
             guard found == workload.expectedRecord(index) else {
                 throw StorageError(

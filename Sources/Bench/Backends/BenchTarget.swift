@@ -21,11 +21,11 @@ package protocol BenchTarget: AnyObject, Sendable {
 package protocol BenchReader: AnyObject {
     /// Fetches a record in the way that an application would.
     /// - Returns: the length of the record's value; `nil` when there is no live record.
-    func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Int?
+    func readValueLength(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Int?
 
     /// Fetches a page of a scan.
     /// - Returns: the number of entries in the page.
-    func scan(_ request: ScanRequest) throws(StorageError) -> Int
+    func scanEntryCount(_ request: ScanRequest) throws(StorageError) -> Int
 
     /// Returns the stored record, to verify the target's content. This call is never timed.
     func record(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record?
@@ -83,11 +83,11 @@ private final class BackendReader: BenchReader {
 
     init(_ backend: any StorageBackend) { self.backend = backend }
 
-    func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Int? {
+    func readValueLength(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Int? {
         try backend.read(partition, key)?.value?.count
     }
 
-    func scan(_ request: ScanRequest) throws(StorageError) -> Int { try backend.scan(request).entries.count }
+    func scanEntryCount(_ request: ScanRequest) throws(StorageError) -> Int { try backend.scan(request).entries.count }
 
     func record(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
         try backend.read(partition, key)

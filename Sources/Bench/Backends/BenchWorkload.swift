@@ -50,11 +50,11 @@ struct BenchWorkload: Sendable {
         sequences = [UInt64](repeating: 0, count: keys.keys.count)
     }
 
-    var count: Int { keys.keys.count }
+    var keyCount: Int { keys.keys.count }
 
-    /// Returns puts of new records for the keys at the indexes in `range`, and updates the expected content.
-    mutating func puts(_ range: some Sequence<Int>) -> [StorageOperation] {
-        range.map { index in
+    /// Returns puts of new records for the keys at the indexes in `indexes`, and updates the expected content.
+    mutating func puts(_ indexes: some Sequence<Int>) -> [StorageOperation] {
+        indexes.map { index in
             lastSequence += 1
             sequences[index] = lastSequence
             return .put(keys.partitions[index], keys.keys[index], record(index, lastSequence))
@@ -62,15 +62,15 @@ struct BenchWorkload: Sendable {
     }
 
     /// Updates the expected content as `puts` would, for records that an earlier process stored.
-    mutating func assumeStored(_ range: some Sequence<Int>) {
-        for index in range {
+    mutating func assumeStored(_ indexes: some Sequence<Int>) {
+        for index in indexes {
             lastSequence += 1
             sequences[index] = lastSequence
         }
     }
 
-    mutating func purges(_ range: some Sequence<Int>) -> [StorageOperation] {
-        range.map { index in
+    mutating func purges(_ indexes: some Sequence<Int>) -> [StorageOperation] {
+        indexes.map { index in
             sequences[index] = 0
             return .purge(keys.partitions[index], keys.keys[index])
         }
@@ -79,7 +79,7 @@ struct BenchWorkload: Sendable {
     /// Returns the indexes of up to `count` distinct random keys, in ascending order.
     mutating func randomIndexes(_ count: Int) -> [Int] {
         var chosen: Set<Int> = []
-        for _ in 0..<count { chosen.insert(random.below(self.count)) }
+        for _ in 0..<count { chosen.insert(random.below(self.keyCount)) }
         return chosen.sorted()
     }
 

@@ -45,6 +45,8 @@ package enum Baselines {
         }
     }
 
+    /// Returns the raw and the checked baseline of a backend type. `open` takes the directory and whether reads are
+    /// verified.
     private static func rawAndChecked(
         _ type: String, _ writeSummary: String, _ readSummary: String,
         _ open: @escaping @Sendable (String, Bool) throws(StorageError) -> any BenchTarget

@@ -80,9 +80,11 @@ final class RawFiles: BenchTarget {
 
     /// Renames a temporary file to a key's name. If the key has a file, the two files are exchanged, so that a later
     /// batch reuses the old file as a temporary file, as in the file backend.
-    private func renameIntoPlace(_ name: String, _ key: UnsafePointer<CChar>) -> Int32 {
-        if renameat2(temporaryDirectory, name, valuesDirectory, key, UInt32(KV_RENAME_EXCHANGE)) == 0 { return 0 }
-        return renameat(temporaryDirectory, name, valuesDirectory, key)
+    private func renameIntoPlace(_ temporaryName: String, _ keyFileName: UnsafePointer<CChar>) -> Int32 {
+        if renameat2(temporaryDirectory, temporaryName, valuesDirectory, keyFileName, UInt32(KV_RENAME_EXCHANGE)) == 0 {
+            return 0
+        }
+        return renameat(temporaryDirectory, temporaryName, valuesDirectory, keyFileName)
     }
 
     /// Writes one temporary file and leaves it open.

@@ -19,7 +19,7 @@ final class RawFilesReader: BenchReader {
         self.sortedKeys = sortedKeys
     }
 
-    func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Int? {
+    func readValueLength(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Int? {
         if verifiesReads { return try record(partition, key)?.value?.count }
         return try withOpenFile(key) { file, header throws(StorageError) in
             if buffer.count < header.valueLength { buffer = [UInt8](repeating: 0, count: header.valueLength) }
@@ -63,7 +63,7 @@ final class RawFilesReader: BenchReader {
         return try body(file, header)
     }
 
-    func scan(_ request: ScanRequest) throws(StorageError) -> Int {
+    func scanEntryCount(_ request: ScanRequest) throws(StorageError) -> Int {
         guard let keys = sortedKeys[request.partition] else { return 0 }
         var low = 0
         if let after = request.after {
@@ -78,7 +78,7 @@ final class RawFilesReader: BenchReader {
         for key in keys[low...].prefix(request.limit) {
             if verifiesReads {
                 entries.append(ScanPage.Entry(key: key, record: try record(request.partition, key)))
-            } else if try read(request.partition, key) != nil {
+            } else if try readValueLength(request.partition, key) != nil {
                 count += 1
             }
         }

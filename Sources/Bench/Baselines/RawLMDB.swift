@@ -131,7 +131,7 @@ private final class RawLMDBReader: BenchReader {
 
     deinit { mdb_txn_abort(transaction) }
 
-    func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Int? {
+    func readValueLength(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Int? {
         if verifiesReads { return try record(partition, key)?.value?.count }
         try RawLMDB.check(mdb_txn_renew(transaction), "mdb_txn_renew", directory)
         defer { mdb_txn_reset(transaction) }
@@ -162,7 +162,7 @@ private final class RawLMDBReader: BenchReader {
         return record
     }
 
-    func scan(_ request: ScanRequest) throws(StorageError) -> Int {
+    func scanEntryCount(_ request: ScanRequest) throws(StorageError) -> Int {
         try RawLMDB.check(mdb_txn_renew(transaction), "mdb_txn_renew", directory)
         defer { mdb_txn_reset(transaction) }
         var cursor: OpaquePointer?

@@ -31,10 +31,10 @@ final class RawSQLite: BenchTarget, @unchecked Sendable {
     private let file: String
     private let verifiesReads: Bool
     private let connection: OpaquePointer
-    private var put: OpaquePointer?
-    private var purge: OpaquePointer?
-    private var begin: OpaquePointer?
-    private var commit: OpaquePointer?
+    private var putStatement: OpaquePointer?
+    private var purgeStatement: OpaquePointer?
+    private var beginStatement: OpaquePointer?
+    private var commitStatement: OpaquePointer?
 
     init(_ directory: String, verifiesReads: Bool) throws(StorageError) {
         file = "\(directory)/kv.sqlite3"
@@ -42,10 +42,11 @@ final class RawSQLite: BenchTarget, @unchecked Sendable {
         connection = try RawSQLite.open(file, SQLITE_OPEN_READWRITE | SQLITE_OPEN_CREATE)
         try execute(RawSQLite.settings)
         if try isEmpty() { try execute(RawSQLite.schema) }
-        put = try RawSQLite.prepare(connection, RawSQLite.upsert, file)
-        purge = try RawSQLite.prepare(connection, "DELETE FROM records WHERE partition = ?1 AND key = ?2", file)
-        begin = try RawSQLite.prepare(connection, "BEGIN IMMEDIATE", file)
-        commit = try RawSQLite.prepare(connection, "COMMIT", file)
+        putStatement = try RawSQLite.prepare(connection, RawSQLite.upsert, file)
+        purgeStatement = try RawSQLite.prepare(
+            connection, "DELETE FROM records WHERE partition = ?1 AND key = ?2", file)
+        beginStatement = try RawSQLite.prepare(connection, "BEGIN IMMEDIATE", file)
+        commitStatement = try RawSQLite.prepare(connection, "COMMIT", file)
     }
 
     static func open(_ file: String, _ flags: Int32) throws(StorageError) -> OpaquePointer {
@@ -94,10 +95,10 @@ final class RawSQLite: BenchTarget, @unchecked Sendable {
     }
 
     func apply(_ batch: [StorageOperation]) throws(StorageError) {
-        try run(begin)
+        try run(beginStatement)
         do throws(StorageError) {
             for operation in batch { try apply(operation) }
-            try run(commit)
+            try run(commitStatement)
         } catch {
             sqlite3_exec(connection, "ROLLBACK", nil, nil, nil)
             throw error
@@ -110,28 +111,28 @@ final class RawSQLite: BenchTarget, @unchecked Sendable {
         case .put(let partition, let key, let record):
             try key.bytes.withUnsafeBufferPointer { key throws(StorageError) in
                 try (record.value ?? []).withUnsafeBufferPointer { value throws(StorageError) in
-                    sqlite3_bind_int64(put, 1, Int64(partition.rawValue))
-                    RawSQLite.bindKey(put, key)
-                    sqlite3_bind_int64(put, 3, Int64(bitPattern: record.version.ballot.counter))
-                    sqlite3_bind_int64(put, 4, Int64(record.version.ballot.node.rawValue))
-                    sqlite3_bind_int64(put, 5, Int64(bitPattern: record.version.sequence))
-                    sqlite3_bind_int64(put, 6, Int64(bitPattern: record.expiresAt))
-                    sqlite3_bind_int64(put, 7, Int64(record.checksum))
+                    sqlite3_bind_int64(putStatement, 1, Int64(partition.rawValue))
+                    RawSQLite.bindKey(putStatement, key)
+                    sqlite3_bind_int64(putStatement, 3, Int64(bitPattern: record.version.ballot.counter))
+                    sqlite3_bind_int64(putStatement, 4, Int64(record.version.ballot.node.rawValue))
+                    sqlite3_bind_int64(putStatement, 5, Int64(bitPattern: record.version.sequence))
+                    sqlite3_bind_int64(putStatement, 6, Int64(bitPattern: record.expiresAt))
+                    sqlite3_bind_int64(putStatement, 7, Int64(record.checksum))
                     if record.isTombstone {
-                        sqlite3_bind_null(put, 8)
+                        sqlite3_bind_null(putStatement, 8)
                     } else if value.isEmpty {
-                        sqlite3_bind_zeroblob(put, 8, 0)
+                        sqlite3_bind_zeroblob(putStatement, 8, 0)
                     } else {
-                        sqlite3_bind_blob64(put, 8, value.baseAddress, UInt64(value.count), nil)
+                        sqlite3_bind_blob64(putStatement, 8, value.baseAddress, UInt64(value.count), nil)
                     }
-                    try run(put)
+                    try run(putStatement)
                 }
             }
         case .purge(let partition, let key):
             try key.bytes.withUnsafeBufferPointer { key throws(StorageError) in
-                sqlite3_bind_int64(purge, 1, Int64(partition.rawValue))
-                RawSQLite.bindKey(purge, key)
-                try run(purge)
+                sqlite3_bind_int64(purgeStatement, 1, Int64(partition.rawValue))
+                RawSQLite.bindKey(purgeStatement, key)
+                try run(purgeStatement)
             }
         default: throw Baselines.unsupported(file)
         }
@@ -152,7 +153,7 @@ final class RawSQLite: BenchTarget, @unchecked Sendable {
     func prepareScans() throws(StorageError) {}
 
     func close() throws(StorageError) {
-        for statement in [put, purge, begin, commit] { sqlite3_finalize(statement) }
+        for statement in [putStatement, purgeStatement, beginStatement, commitStatement] { sqlite3_finalize(statement) }
         sqlite3_close_v2(connection)
     }
 }

@@ -32,7 +32,7 @@ final class RawSQLiteReader: BenchReader {
         sqlite3_close_v2(connection)
     }
 
-    func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Int? {
+    func readValueLength(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Int? {
         try withRow(partition, key) { () throws(StorageError) in
             if verifiesReads { return try verifiedRecord(getStatement, of: key).value?.count }
             if sqlite3_column_type(getStatement, 5) == SQLITE_NULL { return nil }
@@ -91,7 +91,7 @@ final class RawSQLiteReader: BenchReader {
         return record
     }
 
-    func scan(_ request: ScanRequest) throws(StorageError) -> Int {
+    func scanEntryCount(_ request: ScanRequest) throws(StorageError) -> Int {
         try (request.after?.bytes ?? []).withUnsafeBufferPointer { after throws(StorageError) in
             sqlite3_bind_int64(scanStatement, 1, Int64(request.partition.rawValue))
             RawSQLite.bindKey(scanStatement, after)

@@ -17,26 +17,27 @@ struct CurvePlot {
     let horizontalTicks: [(Double, String)]?
     /// Whether the vertical axis is logarithmic.
     let isLogarithmic: Bool
-    let format: (Double) -> String
+    let formatTick: (Double) -> String
 
     private static let (left, top, width, height) = (70.0, 12.0, 700.0, 240.0)
-    private static let colours = ["a", "b", "c", "d", "e"]
+    /// The names of the CSS variables that hold the curves' colours. The enclosing page defines them.
+    private static let colourVariables = ["a", "b", "c", "d", "e"]
 
     var svg: String {
         let points = curves.flatMap(\.points)
-        guard let first = points.map(\.0).min(), let last = points.map(\.0).max(), let high = points.map(\.1).max(),
+        guard let minX = points.map(\.0).min(), let maxX = points.map(\.0).max(), let high = points.map(\.1).max(),
             let low = points.map(\.1).min(), high > 0
         else { return "" }
         let tickValues = verticalTicks(low, high)
-        guard let bottom = tickValues.first, let ceiling = tickValues.last else { return "" }
+        guard let axisMinimum = tickValues.first, let axisMaximum = tickValues.last else { return "" }
         let x = { (value: Double) in
-            CurvePlot.left + (last > first ? (value - first) / (last - first) : 0.5) * CurvePlot.width
+            CurvePlot.left + (maxX > minX ? (value - minX) / (maxX - minX) : 0.5) * CurvePlot.width
         }
         let y = { (value: Double) -> Double in
             let fraction =
                 isLogarithmic
-                ? log10(value / bottom) / log10(ceiling / bottom)
-                : (value - bottom) / (ceiling - bottom)
+                ? log10(value / axisMinimum) / log10(axisMaximum / axisMinimum)
+                : (value - axisMinimum) / (axisMaximum - axisMinimum)
             return CurvePlot.top + (1 - fraction) * CurvePlot.height
         }
         var text = """
@@ -51,10 +52,10 @@ struct CurvePlot {
                 "<line class=\"grid\" x1=\"\(Self.coordinate(Self.left))\" x2=\"\(Self.coordinate(Self.left + Self.width))\""
             text +=
                 " y1=\"\(coordinate)\" y2=\"\(coordinate)\"/><text x=\"\(Self.coordinate(Self.left - 8))\" y=\"\(coordinate)\" dy=\"4\""
-            text += " text-anchor=\"end\">\(HTMLText.escape(format(tickValue)))</text>\n"
+            text += " text-anchor=\"end\">\(HTMLText.escape(formatTick(tickValue)))</text>\n"
         }
-        for (value, name) in horizontalTicks ?? [(first, format(first)), (last, format(last))]
-        where first...last ~= value {
+        for (value, name) in horizontalTicks ?? [(minX, formatTick(minX)), (maxX, formatTick(maxX))]
+        where minX...maxX ~= value {
             text += "<text x=\"\(Self.coordinate(x(value)))\" y=\"\(Self.coordinate(Self.top + Self.height + 18))\""
             text += " text-anchor=\"middle\">\(HTMLText.escape(name))</text>\n"
         }
@@ -62,7 +63,7 @@ struct CurvePlot {
             "<text x=\"\(Self.coordinate(Self.left + Self.width / 2))\" y=\"\(Self.coordinate(Self.top + Self.height + 36))\""
         text += " text-anchor=\"middle\">\(HTMLText.escape(horizontalLabel))</text>\n"
         for (number, curve) in curves.enumerated() {
-            let colour = "var(--\(Self.colours[number % Self.colours.count]))"
+            let colour = "var(--\(Self.colourVariables[number % Self.colourVariables.count]))"
             let line = curve.points.map { "\(Self.coordinate(x($0.0))),\(Self.coordinate(y($0.1)))" }.joined(
                 separator: " ")
             text += "<polyline class=\"curve\" style=\"stroke:\(colour)\" points=\"\(line)\"/>"

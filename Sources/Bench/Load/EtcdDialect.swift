@@ -14,7 +14,7 @@ struct EtcdDialect: LoadDialect {
         keys = LoadKeys(prefix: plan.prefix)
         headAfterPath = Array(
             " HTTP/1.1\r\nHost: \(endpoint)\r\nContent-Type: application/json\r\nContent-Length: ".utf8)
-        values = LoadValues.make(bytes: plan.valueBytes, seed: plan.seed).map { value in
+        values = LoadValues.make(valueBytes: plan.valueBytes, seed: plan.seed).map { value in
             var buffer = ByteBuffer()
             buffer.writeBase64(value)
             return buffer
@@ -22,13 +22,13 @@ struct EtcdDialect: LoadDialect {
         valueBytes = plan.valueBytes
     }
 
-    func write(
+    func encodeRequest(
         _ operation: LoadOperation, _ recordNumber: Int, into buffer: inout ByteBuffer, random: inout BenchRandom
     ) {
         var body = ByteBuffer()
         body.writeStaticString(#"{"key":""#)
         switch operation {
-        case .read, .modify:
+        case .read, .readModifyWrite:
             body.writeBase64(keys.key(recordNumber))
             body.writeStaticString(#""}"#)
             post("/v3/kv/range", body, into: &buffer)
@@ -38,7 +38,7 @@ struct EtcdDialect: LoadDialect {
             body.writeImmutableBuffer(values[random.below(values.count)])
             body.writeStaticString(#""}"#)
             post("/v3/kv/put", body, into: &buffer)
-        case .transact, .count:
+        case .transact, .increment:
             body = ByteBuffer()
             body.writeStaticString(#"{"success":["#)
             let key = keys.key(recordNumber)
@@ -64,7 +64,7 @@ struct EtcdDialect: LoadDialect {
         }
     }
 
-    func writeConditionally(
+    func encodeConditionalWrite(
         _ recordNumber: Int, version: [UInt8], into buffer: inout ByteBuffer, random: inout BenchRandom
     ) {
         let name = keys.key(recordNumber)
@@ -99,12 +99,13 @@ struct EtcdDialect: LoadDialect {
             return LoadResponse(outcome: .wrongContent(contentError))
         }
         let mustFindRecord =
-            requestContext.operation == .modify || (requestContext.operation == .read && requestContext.checksContent)
+            requestContext.operation == .readModifyWrite
+            || (requestContext.operation == .read && requestContext.checksContent)
         if requestContext.isConditional {
-            return LoadResponse(outcome: response.contains(#""succeeded":true"#) ? .succeeded : .conflict)
+            return LoadResponse(outcome: response.bodyContains(#""succeeded":true"#) ? .succeeded : .conflict)
         }
-        if mustFindRecord, !response.contains(#""kvs":["#) { return LoadResponse(outcome: .missing) }
-        guard requestContext.operation == .modify else { return LoadResponse(outcome: .succeeded) }
+        if mustFindRecord, !response.bodyContains(#""kvs":["#) { return LoadResponse(outcome: .missing) }
+        guard requestContext.operation == .readModifyWrite else { return LoadResponse(outcome: .succeeded) }
         guard let version = response.text(after: #""mod_revision":""#) else {
             return LoadResponse(outcome: .wrongContent("a record without a revision"))
         }
@@ -113,13 +114,13 @@ struct EtcdDialect: LoadDialect {
 
     private func contentError(_ response: HTTPResponse, _ requestContext: LoadRequestContext) -> String? {
         switch requestContext.operation {
-        case .transact, .count: return response.contains(#""succeeded":true"#) ? nil : "no transaction"
-        case .scan: return response.contains(#""kvs":[{"#) ? nil : "a listing without keys"
-        case .update, .insert: return response.contains(#""revision":""#) ? nil : "a write without a revision"
-        case .modify where requestContext.isConditional:
-            return response.contains(#""header":{"#) ? nil : "a transaction without a header"
-        case .read, .modify:
-            guard response.contains(#""kvs":["#) else { return nil }
+        case .transact, .increment: return response.bodyContains(#""succeeded":true"#) ? nil : "no transaction"
+        case .scan: return response.bodyContains(#""kvs":[{"#) ? nil : "a listing without keys"
+        case .update, .insert: return response.bodyContains(#""revision":""#) ? nil : "a write without a revision"
+        case .readModifyWrite where requestContext.isConditional:
+            return response.bodyContains(#""header":{"#) ? nil : "a transaction without a header"
+        case .read, .readModifyWrite:
+            guard response.bodyContains(#""kvs":["#) else { return nil }
             // etcd omits an empty value.
             let base64Value = response.text(after: #""value":""#) ?? []
             let length = base64Value.count / 4 * 3 - base64Value.reversed().prefix { $0 == UInt8(ascii: "=") }.count

@@ -26,7 +26,7 @@ struct HTTPResponse {
         return HTTPResponse(status: head.status, headerValue: head.headerValue, body: body)
     }
 
-    func contains(_ text: StaticString) -> Bool { offset(of: text) != nil }
+    func bodyContains(_ text: StaticString) -> Bool { offset(of: text) != nil }
 
     /// Returns the body's bytes between the first occurrence of `text` and the next quotation mark.
     func text(after text: StaticString) -> [UInt8]? {
@@ -119,18 +119,18 @@ struct HTTPResponse {
 
         static func read(_ bytes: ByteBufferView, field name: String?) throws(LoadProtocolError) -> Head? {
             var head = Head()
-            var line = bytes.startIndex
-            while let end = bytes[line...].firstIndex(of: UInt8(ascii: "\n")) {
-                if line == bytes.startIndex {
-                    head.status = try status(bytes[line..<end])
-                } else if end - line <= 1 {
+            var lineStart = bytes.startIndex
+            while let end = bytes[lineStart...].firstIndex(of: UInt8(ascii: "\n")) {
+                if lineStart == bytes.startIndex {
+                    head.status = try status(bytes[lineStart..<end])
+                } else if end - lineStart <= 1 {
                     head.length = end + 1 - bytes.startIndex
                     return head
                 } else {
-                    try head.parseHeaderField(bytes[line..<end], field: name)
+                    try head.parseHeaderField(bytes[lineStart..<end], field: name)
                 }
-                line = end + 1
-                if line == bytes.endIndex { break }
+                lineStart = end + 1
+                if lineStart == bytes.endIndex { break }
             }
             guard bytes.count < LoadLimits.maximumHeadBytes else {
                 throw LoadProtocolError("the response headers are not terminated")

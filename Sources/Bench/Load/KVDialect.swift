@@ -13,17 +13,17 @@ struct KVDialect: LoadDialect {
     init(_ plan: LoadPlan, endpoint: LoadEndpoint) {
         keys = LoadKeys(prefix: plan.prefix)
         headAfterPath = Array(" HTTP/1.1\r\nHost: \(endpoint)\r\n".utf8)
-        values = LoadValues.make(bytes: plan.valueBytes, seed: plan.seed).map {
+        values = LoadValues.make(valueBytes: plan.valueBytes, seed: plan.seed).map {
             Array(#"{"value":""#.utf8) + $0 + Array(#""}"#.utf8)
         }
         valueBytes = plan.valueBytes
     }
 
-    func write(
+    func encodeRequest(
         _ operation: LoadOperation, _ recordNumber: Int, into buffer: inout ByteBuffer, random: inout BenchRandom
     ) {
         switch operation {
-        case .read, .modify:
+        case .read, .readModifyWrite:
             buffer.writeStaticString("GET /kv/")
             buffer.writeBytes(keys.key(recordNumber))
             buffer.writeBytes(headAfterPath)
@@ -40,7 +40,7 @@ struct KVDialect: LoadDialect {
         case .transact:
             let value = values[random.below(values.count)].dropFirst()
             writeTransaction(keys.key(recordNumber), #""op":"put","#, value, into: &buffer)
-        case .count:
+        case .increment:
             writeTransaction(keys.key(recordNumber) + Array("#".utf8), #""op":"increment"}"#, [], into: &buffer)
         }
     }
@@ -68,12 +68,13 @@ struct KVDialect: LoadDialect {
         buffer.writeImmutableBuffer(body)
     }
 
-    func writeConditionally(
+    func encodeConditionalWrite(
         _ recordNumber: Int, version: [UInt8], into buffer: inout ByteBuffer, random: inout BenchRandom
     ) {
         writePut(recordNumber, condition: version, into: &buffer, random: &random)
     }
 
+    /// Appends a put. `condition` is the ETag that the record must still have; `nil` for an unconditional put.
     private func writePut(
         _ recordNumber: Int, condition: [UInt8]?, into buffer: inout ByteBuffer, random: inout BenchRandom
     ) {
@@ -95,7 +96,7 @@ struct KVDialect: LoadDialect {
     func parseResponse(
         from buffer: inout ByteBuffer, to requestContext: LoadRequestContext
     ) throws(LoadProtocolError) -> LoadResponse? {
-        let needsVersion = requestContext.operation == .modify && !requestContext.isConditional
+        let needsVersion = requestContext.operation == .readModifyWrite && !requestContext.isConditional
         guard let response = try HTTPResponse.consume(from: &buffer, header: needsVersion ? "etag" : nil) else {
             return nil
         }
@@ -109,7 +110,7 @@ struct KVDialect: LoadDialect {
             }
             return LoadResponse(outcome: .succeeded, version: response.headerValue)
         // Only a read can miss a record. For a write or a listing, 404 means that the server is not a kvstore node.
-        case 404 where requestContext.operation == .read || requestContext.operation == .modify:
+        case 404 where requestContext.operation == .read || requestContext.operation == .readModifyWrite:
             return LoadResponse(outcome: .missing)
         case 412: return LoadResponse(outcome: .conflict)
         default: return LoadResponse(outcome: .failed("status \(response.status)"))
@@ -119,14 +120,15 @@ struct KVDialect: LoadDialect {
     private func contentError(_ response: HTTPResponse, _ requestContext: LoadRequestContext) -> String? {
         switch requestContext.operation {
         case .scan:
-            guard response.contains(#""keys":[{"#) else { return "a listing without keys" }
-            return response.contains(#""incomplete":[]"#) ? nil : "a listing with missing partitions"
-        case .update, .insert: return response.contains(#""acks":"#) ? nil : "a write without acknowledgements"
-        case .transact, .count:
-            return response.contains(#"{"committed":true"#) && response.contains(#""acks":"#) ? nil : "no transaction"
-        case .modify where requestContext.isConditional:
-            return response.contains(#""acks":"#) ? nil : "a write without acknowledgements"
-        case .read, .modify:
+            guard response.bodyContains(#""keys":[{"#) else { return "a listing without keys" }
+            return response.bodyContains(#""incomplete":[]"#) ? nil : "a listing with missing partitions"
+        case .update, .insert: return response.bodyContains(#""acks":"#) ? nil : "a write without acknowledgements"
+        case .transact, .increment:
+            return response.bodyContains(#"{"committed":true"#) && response.bodyContains(#""acks":"#)
+                ? nil : "no transaction"
+        case .readModifyWrite where requestContext.isConditional:
+            return response.bodyContains(#""acks":"#) ? nil : "a write without acknowledgements"
+        case .read, .readModifyWrite:
             guard let value = response.text(after: #""value":""#) else { return "a record without a value" }
             return value.count == valueBytes ? nil : "a value of \(value.count) bytes"
         }

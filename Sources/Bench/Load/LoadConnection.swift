@@ -38,7 +38,7 @@ final class LoadConnection<Dialect: LoadDialect>: ChannelInboundHandler {
             recordNumber: recordNumber, scheduledAt: scheduledAt,
             sentAt: BenchClock.now())
         output.clear()
-        dialect.write(operation, recordNumber, into: &output, random: &worker.random)
+        dialect.encodeRequest(operation, recordNumber, into: &output, random: &worker.random)
         context?.writeAndFlush(wrapOutboundOut(output), promise: nil)
     }
 
@@ -114,8 +114,10 @@ final class LoadConnection<Dialect: LoadDialect>: ChannelInboundHandler {
         }
     }
 
+    /// Completes the pending operation. After the successful read of a `readModifyWrite`, sends its conditional write
+    /// instead.
     private func handleResponse(_ response: LoadResponse) {
-        guard var operation = pending, operation.requestContext.operation == .modify,
+        guard var operation = pending, operation.requestContext.operation == .readModifyWrite,
             !operation.requestContext.isConditional,
             response.outcome == .succeeded
         else { return completeOperation(response.outcome) }
@@ -123,7 +125,7 @@ final class LoadConnection<Dialect: LoadDialect>: ChannelInboundHandler {
         operation.sentAt = BenchClock.now()
         pending = operation
         output.clear()
-        dialect.writeConditionally(
+        dialect.encodeConditionalWrite(
             operation.recordNumber, version: response.version, into: &output, random: &worker.random)
         context?.writeAndFlush(wrapOutboundOut(output), promise: nil)
     }

@@ -6,11 +6,11 @@ import NIOCore
 protocol LoadDialect: Sendable {
     /// Appends the request for the record with the given number. A `modify` is a read followed by a conditional write;
     /// for it, this method appends only the read.
-    func write(
+    func encodeRequest(
         _ operation: LoadOperation, _ recordNumber: Int, into buffer: inout ByteBuffer, random: inout BenchRandom)
 
     /// Appends the conditional write of a `modify` operation whose read returned `version`.
-    func writeConditionally(
+    func encodeConditionalWrite(
         _ recordNumber: Int, version: [UInt8], into buffer: inout ByteBuffer, random: inout BenchRandom)
 
     /// Consumes a response from the front of the received bytes.
@@ -94,10 +94,10 @@ enum LoadValues {
     private static let alphabet = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789".utf8)
 
     /// Generates 2 to 64 different values. Together they take at most 4 MiB, unless two values already exceed that.
-    static func make(bytes: Int, seed: UInt64) -> [[UInt8]] {
+    static func make(valueBytes: Int, seed: UInt64) -> [[UInt8]] {
         var random = BenchRandom(seed: seed)
-        return (0..<max(2, min(64, (4 << 20) / bytes))).map { _ in
-            (0..<bytes).map { _ in alphabet[random.below(alphabet.count)] }
+        return (0..<max(2, min(64, (4 << 20) / valueBytes))).map { _ in
+            (0..<valueBytes).map { _ in alphabet[random.below(alphabet.count)] }
         }
     }
 }

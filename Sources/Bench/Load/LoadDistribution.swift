@@ -17,7 +17,7 @@ package enum LoadDistribution: String, CaseIterable, Sendable {
 ///
 /// The algorithm and the names `theta` and `eta` are from Gray et al., "Quickly Generating Billion-Record Synthetic
 /// Databases", SIGMOD 1994.
-struct ZipfRanks: Sendable {
+struct ZipfRankGenerator: Sendable {
     private static let theta = 0.99
     private let count: Double
     private let totalWeight: Double
@@ -25,7 +25,7 @@ struct ZipfRanks: Sendable {
 
     /// Prepares to draw from `count` ranks. This takes O(count) time: about a second for 30 million.
     init(count: Int) {
-        let theta = ZipfRanks.theta
+        let theta = ZipfRankGenerator.theta
         var totalWeight = 0.0
         for rank in 1...max(count, 2) { totalWeight += pow(Double(rank), -theta) }
         self.count = Double(max(count, 2))
@@ -37,8 +37,8 @@ struct ZipfRanks: Sendable {
     func rank(_ uniform: Double) -> Int {
         let scaled = uniform * totalWeight
         if scaled < 1 { return 0 }
-        if scaled < 1 + pow(0.5, ZipfRanks.theta) { return 1 }
-        return min(Int(count) - 1, Int(count * pow(eta * uniform - eta + 1, 1 / (1 - ZipfRanks.theta))))
+        if scaled < 1 + pow(0.5, ZipfRankGenerator.theta) { return 1 }
+        return min(Int(count) - 1, Int(count * pow(eta * uniform - eta + 1, 1 / (1 - ZipfRankGenerator.theta))))
     }
 }
 
@@ -46,24 +46,26 @@ struct ZipfRanks: Sendable {
 struct RecordChooser: Sendable {
     private let distribution: LoadDistribution
     private let recordCount: Int
-    private let ranks: ZipfRanks?
+    private let rankGenerator: ZipfRankGenerator?
     private var position: Int
     private(set) var random: BenchRandom
 
     /// - Parameters:
     ///   - recordCount: the number of existing records, which are numbered from 0. At least 1.
-    ///   - ranks: a zipfian generator for that many records; `nil` if the distribution needs none.
+    ///   - rankGenerator: a zipfian generator for that many records; `nil` if the distribution needs none.
     ///   - first: the record at which the sequential distribution starts.
-    init(_ distribution: LoadDistribution, recordCount: Int, ranks: ZipfRanks?, seed: UInt64, first: Int) {
+    init(
+        _ distribution: LoadDistribution, recordCount: Int, rankGenerator: ZipfRankGenerator?, seed: UInt64, first: Int
+    ) {
         self.distribution = distribution
         self.recordCount = recordCount
-        self.ranks = ranks
+        self.rankGenerator = rankGenerator
         position = first % recordCount
         random = BenchRandom(seed: seed)
     }
 
-    static func zipfRanks(_ distribution: LoadDistribution, records: Int) -> ZipfRanks? {
-        distribution == .zipfian || distribution == .latest ? ZipfRanks(count: records) : nil
+    static func makeRankGenerator(_ distribution: LoadDistribution, recordCount: Int) -> ZipfRankGenerator? {
+        distribution == .zipfian || distribution == .latest ? ZipfRankGenerator(count: recordCount) : nil
     }
 
     mutating func randomBelow(_ bound: Int) -> Int { random.below(bound) }
@@ -77,10 +79,10 @@ struct RecordChooser: Sendable {
             defer { position = position + 1 == recordCount ? 0 : position + 1 }
             return position
         case .zipfian:
-            let rank = min(ranks?.rank(randomFraction()) ?? 0, recordCount - 1)
+            let rank = min(rankGenerator?.rank(randomFraction()) ?? 0, recordCount - 1)
             return Int(RecordChooser.scatter(UInt64(rank)) % UInt64(recordCount))
         case .latest:
-            let age = min(ranks?.rank(randomFraction()) ?? 0, recordCount - 1)
+            let age = min(rankGenerator?.rank(randomFraction()) ?? 0, recordCount - 1)
             return age < inserted.count ? inserted[inserted.count - 1 - age] : recordCount - 1 - (age - inserted.count)
         }
     }

@@ -8,11 +8,11 @@ package enum LoadOperation: String, CaseIterable, Sendable {
     /// Lists up to a hundred neighbouring records with their values.
     case scan
     /// A read, and then a write that succeeds only if no other client wrote in between.
-    case modify
+    case readModifyWrite = "modify"
     /// Atomically writes a record and a second, related key.
     case transact
     /// Atomically increments two counters.
-    case count
+    case increment = "count"
 
     var index: Int { LoadOperation.allCases.firstIndex(of: self) ?? 0 }
 }
@@ -29,15 +29,15 @@ package struct LoadMix: Sendable, Hashable {
     package static let presets: [LoadMix] = [
         LoadMix(name: "get", percentages: [.read: 100], distribution: .uniform),
         LoadMix(name: "put", percentages: [.update: 100], distribution: .uniform),
-        LoadMix(name: "cas", percentages: [.modify: 100], distribution: .uniform),
+        LoadMix(name: "cas", percentages: [.readModifyWrite: 100], distribution: .uniform),
         LoadMix(name: "txn", percentages: [.transact: 100], distribution: .uniform),
-        LoadMix(name: "count", percentages: [.count: 100], distribution: .uniform),
+        LoadMix(name: "count", percentages: [.increment: 100], distribution: .uniform),
         LoadMix(name: "a", percentages: [.read: 50, .update: 50], distribution: .zipfian),
         LoadMix(name: "b", percentages: [.read: 95, .update: 5], distribution: .zipfian),
         LoadMix(name: "c", percentages: [.read: 100], distribution: .zipfian),
         LoadMix(name: "d", percentages: [.read: 95, .insert: 5], distribution: .latest),
         LoadMix(name: "e", percentages: [.scan: 95, .insert: 5], distribution: .zipfian),
-        LoadMix(name: "f", percentages: [.read: 50, .modify: 50], distribution: .zipfian),
+        LoadMix(name: "f", percentages: [.read: 50, .readModifyWrite: 50], distribution: .zipfian),
     ]
 
     package static func preset(_ name: String) -> LoadMix? { presets.first { $0.name == name } }

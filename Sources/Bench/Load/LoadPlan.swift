@@ -65,7 +65,7 @@ package enum LoadTarget: String, CaseIterable, Sendable {
         switch self {
         case .kv: Set(LoadOperation.allCases)
         // etcd has no counters.
-        case .etcd: Set(LoadOperation.allCases).subtracting([.count])
+        case .etcd: Set(LoadOperation.allCases).subtracting([.increment])
         // Redis cannot scan keys in order, and needs several commands for a conditional write.
         case .redis: [.read, .update, .insert]
         }

@@ -26,7 +26,7 @@ extension LoadReport {
         return CurvePlot(
             caption: "Operations per second", horizontalLabel: "seconds",
             curves: [CurvePlot.Curve(name: "all", points: points)], horizontalTicks: nil, isLogarithmic: false,
-            format: BenchFormat.number
+            formatTick: BenchFormat.number
         ).svg
     }
 
@@ -47,7 +47,7 @@ extension LoadReport {
         let ticks = [(0.3, "p50"), (1.0, "p90"), (2.0, "p99"), (3.0, "p99.9"), (4.0, "p99.99")]
         return CurvePlot(
             caption: "Latency in milliseconds", horizontalLabel: "percentile", curves: curves,
-            horizontalTicks: ticks, isLogarithmic: true, format: BenchFormat.number
+            horizontalTicks: ticks, isLogarithmic: true, formatTick: BenchFormat.number
         ).svg
     }
 

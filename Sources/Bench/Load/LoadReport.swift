@@ -67,24 +67,24 @@ package struct LoadReport {
     var rows: [[String]] {
         let kinds = LoadOperation.allCases.filter { tally.latency($0).count > 0 }
         var rows = kinds.map { row($0.rawValue, tally.latency($0)) }
-        if kinds.count != 1 { rows.append(row("all", tally.latency)) }
+        if kinds.count != 1 { rows.append(row("all", tally.combinedLatency)) }
         return rows
     }
 
     private func row(_ name: String, _ latency: LatencyHistogram) -> [String] {
         // Derive the rate from this row's fraction of all responses, and not from its count. The count includes
         // responses that arrived after the measurement ended, which the rate excludes.
-        let fraction = Double(latency.count) / Double(max(1, tally.latency.count))
+        let fraction = Double(latency.count) / Double(max(1, tally.combinedLatency.count))
         return [name, String(latency.count), BenchFormat.number(result.operationsPerSecond * fraction)]
             + LoadResult.percentiles.map { percentile in
-                result.percentile(percentile.share, latency).map { BenchFormat.number(Double($0) / 1e6) }
+                result.percentile(percentile.fraction, latency).map { BenchFormat.number(Double($0) / 1e6) }
                     ?? (tally.neverSentCount > 0 ? "not sent" : "none")
             }
     }
 
     package var text: String {
         var lines = facts.map { $0.0 + String(repeating: " ", count: max(1, 13 - $0.0.count)) + $0.1 }
-        lines += [""] + BenchFormat.aligned([LoadReport.columns] + rows) + warnings.map { "! \($0)" }
+        lines += [""] + BenchFormat.alignedTable([LoadReport.columns] + rows) + warnings.map { "! \($0)" }
         return lines.joined(separator: "\n") + "\n"
     }
 
@@ -113,19 +113,26 @@ package struct LoadReport {
         var rate: Int?
         var seed: UInt64
         var prefix: String
+        /// Whether the content of every response was checked during the measurement.
         var checks: Bool
         var warmUpSeconds: Int
         var timeoutSeconds: Int
+        /// The duration of the measurement.
         var seconds: Int
+        /// The number of operations that completed without failure before the measurement ended.
         var done: Int
         var perSecond: Double
         var conflicts: Int
         var missing: Int
         var neverSent: Int
+        /// The number of failed operations, by error name.
         var failed: [String: Int]
+        /// The number of operations sent to each server, in the order of `servers`.
         var sent: [Int]
+        /// The number of operations that completed without failure in each second.
         var eachSecond: [Int]
         var loadedPerSecond: Double?
+        /// The load generator's CPU time per operation.
         var generatorMicroseconds: Double
         /// Whether the load generator was a release build.
         var optimized = Build.isOptimized
@@ -165,11 +172,13 @@ package struct LoadReport {
             generatorMicroseconds = result.generatorMicrosecondsPerOperation
             let latencies = { (latency: LatencyHistogram) in
                 Dictionary(
-                    uniqueKeysWithValues: LoadResult.percentiles.map { ($0.name, result.percentile($0.share, latency)) }
+                    uniqueKeysWithValues: LoadResult.percentiles.map {
+                        ($0.name, result.percentile($0.fraction, latency))
+                    }
                 )
             }
-            count = tally.latency.count
-            latencyNs = latencies(tally.latency)
+            count = tally.combinedLatency.count
+            latencyNs = latencies(tally.combinedLatency)
             let kinds = LoadOperation.allCases.filter { tally.latency($0).count > 0 }
             operations = Dictionary(
                 uniqueKeysWithValues: kinds.map { kind in

@@ -33,7 +33,7 @@ package struct LoadResult: Sendable {
         guard latency.count > 0 else { return nil }
         // Operations that were never sent have no kind, so they are assumed to have the same mix as the completed
         // operations.
-        let totalCount = responded * (1 + Double(tally.neverSentCount) / Double(tally.latency.count))
+        let totalCount = responded * (1 + Double(tally.neverSentCount) / Double(tally.combinedLatency.count))
         let targetRank = max(1, (fraction * totalCount).rounded(.up))
         // Use the midpoint between two ranks, so that a rounding error cannot select the next rank.
         return targetRank <= responded ? latency.percentile((targetRank - 0.5) / responded) : nil
@@ -41,12 +41,12 @@ package struct LoadResult: Sendable {
 
     /// The generator's CPU time per operation, in microseconds.
     package var generatorMicrosecondsPerOperation: Double {
-        let count = tally.latency.countAsInt + tally.failedCount
+        let count = tally.combinedLatency.countAsInt + tally.failedCount
         return count > 0 ? generatorCPUSeconds * 1e6 / Double(count) : 0
     }
 
-    /// The percentiles to report. `share` is the fraction of operations, from 0 to 1.
-    package static let percentiles: [(name: String, share: Double)] = [
+    /// The percentiles to report. `fraction` is from 0 to 1.
+    package static let percentiles: [(name: String, fraction: Double)] = [
         ("p50", 0.5), ("p90", 0.9), ("p99", 0.99), ("p99.9", 0.999), ("max", 1),
     ]
 }

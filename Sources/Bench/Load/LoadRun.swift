@@ -6,7 +6,7 @@ import Synchronization
 /// Runs a load test against a cluster and records the results.
 package enum LoadRun {
     package struct Progress: Sendable {
-        package var stage: String
+        package var phaseName: String
         package var done: Int
         /// The total number of operations in the phase; 0 if the phase has a fixed duration.
         package var total: Int
@@ -42,22 +42,26 @@ package enum LoadRun {
         }
     }
 
+    /// Runs the test. `slotsPerServer` is `nil` if every server serves every record. `dialect` takes a server's index
+    /// in `plan.endpoints`.
     private static func perform<Dialect: LoadDialect>(
-        _ plan: LoadPlan, _ slots: [[ClosedRange<UInt16>]]?, _ progress: @escaping @Sendable (Progress) -> Void,
+        _ plan: LoadPlan, _ slotsPerServer: [[ClosedRange<UInt16>]]?,
+        _ progress: @escaping @Sendable (Progress) -> Void,
         dialect: @escaping @Sendable (Int) -> Dialect
     ) async throws -> LoadResult {
         let keys = LoadKeys(prefix: plan.prefix)
-        let serverRecords = plan.endpoints.indices.map { LoadServerRecords(slots: slots?[$0], keys: keys) }
+        let serverRecords = plan.endpoints.indices.map { LoadServerRecords(slots: slotsPerServer?[$0], keys: keys) }
         for (endpoint, heldRecords) in zip(plan.endpoints, serverRecords)
         where !(0..<plan.recordCount).contains(where: heldRecords.contains) {
             throw LoadError("\(endpoint) holds none of the \(plan.recordCount) record(s); use more records")
         }
         let group = MultiThreadedEventLoopGroup(numberOfThreads: plan.threadCount)
         let stop = LoadStopFlag()
-        let ranks = RecordChooser.zipfRanks(plan.mix.distribution, records: plan.recordCount)
+        let rankGenerator = RecordChooser.makeRankGenerator(plan.mix.distribution, recordCount: plan.recordCount)
         let workers = group.makeIterator().enumerated().map { index, loop in
             LoadWorker(
-                plan, index: index, loop: loop, serverRecords: serverRecords, ranks: ranks, stopFlag: stop,
+                plan, index: index, loop: loop, serverRecords: serverRecords, rankGenerator: rankGenerator,
+                stopFlag: stop,
                 makeDialect: dialect)
         }
         let result: Result<LoadResult, any Error>
@@ -121,15 +125,17 @@ package enum LoadRun {
         return result
     }
 
+    /// Runs one phase on all workers, and returns their combined tally and the elapsed seconds. `makePhase` takes the
+    /// start time.
     private static func runPhase<Dialect>(
-        _ workers: [LoadWorker<Dialect>], _ stage: String, _ total: Int,
+        _ workers: [LoadWorker<Dialect>], _ phaseName: String, _ total: Int,
         _ progress: @escaping @Sendable (Progress) -> Void, _ makePhase: @Sendable (UInt64) -> LoadPhase
     ) async throws -> (LoadTally, Double) {
         let finishedBefore = workers.reduce(0) { $0 + $1.finishedCount.load(ordering: .relaxed) }
         let reporter = Task {
             while !Task.isCancelled {
                 let done = workers.reduce(0) { $0 + $1.finishedCount.load(ordering: .relaxed) } - finishedBefore
-                progress(Progress(stage: stage, done: done, total: total))
+                progress(Progress(phaseName: phaseName, done: done, total: total))
                 try await Task.sleep(for: .milliseconds(200))
             }
         }
@@ -155,13 +161,13 @@ package enum LoadRun {
     }
 
     private static func requireNoFailures(
-        _ tally: LoadTally, _ stage: String, tolerating names: Set<String>
+        _ tally: LoadTally, _ phaseName: String, tolerating names: Set<String>
     ) throws(LoadError) {
         let untolerated = tally.failures.filter { !names.contains($0.key) }
         if let (name, count) = untolerated.max(by: { ($0.value, $1.key) < ($1.value, $0.key) }) {
             throw LoadError(
                 """
-                \(stage): \(count) of \(tally.failedCount + tally.latency.countAsInt) operations failed with: \
+                \(phaseName): \(count) of \(tally.failedCount + tally.combinedLatency.countAsInt) operations failed with: \
                 \(name); aborting, because the benchmark would measure errors
                 """)
         }

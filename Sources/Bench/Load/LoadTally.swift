@@ -29,7 +29,8 @@ package struct LoadTally: Sendable {
 
     package func latency(_ operation: LoadOperation) -> LatencyHistogram { latencies[operation.index] }
 
-    package var latency: LatencyHistogram {
+    /// The latencies of all kinds of operation in one histogram.
+    package var combinedLatency: LatencyHistogram {
         var all = LatencyHistogram()
         for histogram in latencies { all.add(histogram) }
         return all

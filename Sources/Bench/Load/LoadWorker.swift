@@ -47,12 +47,13 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
     /// - Parameters:
     ///   - index: this worker's index among the `plan.threadCount` workers.
     ///   - serverRecords: the records of each server.
-    ///   - ranks: a zipfian generator for the plan's records; `nil` if the distribution needs none.
+    ///   - rankGenerator: a zipfian generator for the plan's records; `nil` if the distribution needs none.
     ///   - stopFlag: a flag that the workers share. A worker sets it if loading fails, and stops loading once it is
     ///     set.
     ///   - makeDialect: returns the dialect for the server with the given index in `plan.endpoints`.
     init(
-        _ plan: LoadPlan, index: Int, loop: any EventLoop, serverRecords: [LoadServerRecords], ranks: ZipfRanks?,
+        _ plan: LoadPlan, index: Int, loop: any EventLoop, serverRecords: [LoadServerRecords],
+        rankGenerator: ZipfRankGenerator?,
         stopFlag: LoadStopFlag = LoadStopFlag(), makeDialect: @escaping @Sendable (Int) -> Dialect
     ) {
         self.plan = plan
@@ -63,7 +64,7 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
         self.makeDialect = makeDialect
         let seed = plan.seed &* 1_000_003 &+ UInt64(index)
         chooser = RecordChooser(
-            plan.mix.distribution, recordCount: plan.recordCount, ranks: ranks, seed: seed,
+            plan.mix.distribution, recordCount: plan.recordCount, rankGenerator: rankGenerator, seed: seed,
             first: plan.recordCount / plan.threadCount * index)
         random = BenchRandom(seed: seed &+ 0x5EED)
         tally = LoadTally(servers: plan.endpoints.count)

@@ -10,11 +10,11 @@ struct RedisDialect: LoadDialect {
 
     init(_ plan: LoadPlan) {
         keys = LoadKeys(prefix: plan.prefix)
-        values = LoadValues.make(bytes: plan.valueBytes, seed: plan.seed)
+        values = LoadValues.make(valueBytes: plan.valueBytes, seed: plan.seed)
         valueBytes = plan.valueBytes
     }
 
-    func write(
+    func encodeRequest(
         _ operation: LoadOperation, _ recordNumber: Int, into buffer: inout ByteBuffer, random: inout BenchRandom
     ) {
         if operation == .read {
@@ -28,10 +28,10 @@ struct RedisDialect: LoadDialect {
     }
 
     /// Never called, because `LoadTarget.operations` excludes `modify` for Redis.
-    func writeConditionally(
+    func encodeConditionalWrite(
         _ recordNumber: Int, version: [UInt8], into buffer: inout ByteBuffer, random: inout BenchRandom
     ) {
-        write(.update, recordNumber, into: &buffer, random: &random)
+        encodeRequest(.update, recordNumber, into: &buffer, random: &random)
     }
 
     private func writeBulkString(_ bytes: [UInt8], into buffer: inout ByteBuffer) {

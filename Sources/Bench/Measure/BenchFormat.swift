@@ -7,7 +7,7 @@ package enum BenchFormat {
         if size >= 100 {
             var step = 1.0
             while size / step >= 1000 { step *= 10 }
-            return thousands(Int64((value / step).rounded() * step))
+            return groupedDigits(Int64((value / step).rounded() * step))
         }
         return decimals(value, size >= 10 ? 1 : 2)
     }
@@ -27,7 +27,7 @@ package enum BenchFormat {
     }
 
     /// Formats an integer with commas between groups of three digits.
-    package static func thousands(_ value: Int64) -> String {
+    package static func groupedDigits(_ value: Int64) -> String {
         var remaining = String(value.magnitude)[...]
         var groups: [Substring] = []
         while remaining.count > 3 {
@@ -53,6 +53,7 @@ package enum BenchFormat {
         return number(bytes) + " B"
     }
 
+    /// Formats as `median [lowest..highest]`.
     package static func spread(_ spread: BenchSpread, _ format: (Double) -> String) -> String {
         "\(format(spread.median)) [\(format(spread.lowest))..\(format(spread.highest))]"
     }
@@ -61,7 +62,7 @@ package enum BenchFormat {
 
     /// Formats a table as lines, with the first column left-aligned and the other columns right-aligned. All rows must
     /// have the same number of cells.
-    package static func aligned(_ rows: [[String]]) -> [String] {
+    package static func alignedTable(_ rows: [[String]]) -> [String] {
         let widths = (rows.first ?? []).indices.map { column in rows.map { $0[column].count }.max() ?? 0 }
         return rows.map { row in
             row.enumerated().map { column, text in

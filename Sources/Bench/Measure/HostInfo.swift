@@ -9,14 +9,14 @@ package enum HostInfo {
     /// include writes to `directory`, as on tmpfs, or if the kernel does not report it.
     package static func bytesWritten(ifCountedFor directory: String) -> UInt64? {
         guard fileSystem(of: directory) != "tmpfs", let text = contents("/proc/self/io") else { return nil }
-        return field("write_bytes:", in: text)
+        return numericField("write_bytes:", in: text)
     }
 
-    /// The resident memory of this process in bytes. `own` is private (anonymous) memory, and `mapped` is file-backed
-    /// and shared memory.
-    package static func residentMemory() -> (own: Int64, mapped: Int64)? {
-        guard let text = contents("/proc/self/status"), let anonymous = field("RssAnon:", in: text),
-            let files = field("RssFile:", in: text), let shared = field("RssShmem:", in: text)
+    /// The resident memory of this process in bytes. `anonymous` is private (anonymous) memory, and `mapped` is
+    /// file-backed and shared memory.
+    package static func residentMemory() -> (anonymous: Int64, mapped: Int64)? {
+        guard let text = contents("/proc/self/status"), let anonymous = numericField("RssAnon:", in: text),
+            let files = numericField("RssFile:", in: text), let shared = numericField("RssShmem:", in: text)
         else { return nil }
         return (Int64(anonymous) << 10, Int64(files + shared) << 10)
     }
@@ -28,7 +28,7 @@ package enum HostInfo {
         if let trim = dlsym(nil, "malloc_trim") {
             _ = unsafeBitCast(trim, to: (@convention(c) (Int) -> Int32).self)(0)
         }
-        return residentMemory()?.own
+        return residentMemory()?.anonymous
     }
 
     /// Describes the machine and the directory's file system, as names and values for the header of a report.
@@ -66,7 +66,7 @@ package enum HostInfo {
         return String(best.type)
     }
 
-    private static func field(_ name: String, in text: String) -> UInt64? {
+    private static func numericField(_ name: String, in text: String) -> UInt64? {
         for line in text.split(separator: "\n") where line.hasPrefix(name) {
             return line.dropFirst(name.count).split { $0 == " " || $0 == "\t" }.first.flatMap { UInt64($0) }
         }

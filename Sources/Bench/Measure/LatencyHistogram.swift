@@ -10,7 +10,7 @@ package struct LatencyHistogram: Sendable, Hashable {
     private static let limitNanoseconds: UInt64 = 1 << 42
 
     private var buckets = [UInt64](
-        repeating: 0, count: LatencyHistogram.index(LatencyHistogram.limitNanoseconds - 1) + 1)
+        repeating: 0, count: LatencyHistogram.bucketIndex(LatencyHistogram.limitNanoseconds - 1) + 1)
     package private(set) var count: UInt64 = 0
     /// The longest duration in nanoseconds, exact; 0 when nothing was recorded.
     package private(set) var maximum: UInt64 = 0
@@ -19,7 +19,7 @@ package struct LatencyHistogram: Sendable, Hashable {
 
     /// Records that `count` operations took `nanoseconds` each. O(1), no allocation.
     package mutating func record(_ nanoseconds: UInt64, count added: Int = 1) {
-        buckets[LatencyHistogram.index(min(nanoseconds, LatencyHistogram.limitNanoseconds - 1))] += UInt64(added)
+        buckets[LatencyHistogram.bucketIndex(min(nanoseconds, LatencyHistogram.limitNanoseconds - 1))] += UInt64(added)
         count += UInt64(added)
         maximum = max(maximum, nanoseconds)
     }
@@ -38,20 +38,20 @@ package struct LatencyHistogram: Sendable, Hashable {
         var cumulativeCount: UInt64 = 0
         for (index, countInBucket) in buckets.enumerated() where countInBucket > 0 {
             cumulativeCount += countInBucket
-            if cumulativeCount >= targetRank { return min(LatencyHistogram.upperBound(in: index), maximum) }
+            if cumulativeCount >= targetRank { return min(LatencyHistogram.upperBound(ofBucket: index), maximum) }
         }
         return maximum
     }
 
     /// The index of a value's bucket. Values below 256 have buckets of width 1. Above that, each power of two has its
     /// own 128 buckets.
-    private static func index(_ value: UInt64) -> Int {
+    private static func bucketIndex(_ value: UInt64) -> Int {
         guard value >= 2 << precisionBits else { return Int(value) }
         let shift = UInt64.bitWidth - 1 - value.leadingZeroBitCount - precisionBits
         return shift << precisionBits + Int(value >> UInt64(shift))
     }
 
-    private static func upperBound(in index: Int) -> UInt64 {
+    private static func upperBound(ofBucket index: Int) -> UInt64 {
         guard index >= 2 << precisionBits else { return UInt64(index) }
         let shift = index >> precisionBits - 1
         let lowest = UInt64(index - shift << precisionBits) << UInt64(shift)

@@ -3,7 +3,7 @@ internal import KVDocuments
 internal import KVProtocols
 
 /// A batch operation, encoded for HTTP.
-struct BatchItem: BatchPart {
+struct BatchItem: PreparedOperation {
     let document: BatchDocument.Operation
     /// The operation as JSON. Empty in a transaction, which is encoded as a whole.
     private let json: [UInt8]

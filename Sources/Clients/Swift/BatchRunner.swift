@@ -1,5 +1,5 @@
 /// An operation of a batch, in the form in which a connection sends it.
-package protocol BatchPart: Sendable {
+package protocol PreparedOperation: Sendable {
     var key: String { get }
     var isWrite: Bool { get }
     /// The operation's size in a request, in bytes.
@@ -7,7 +7,7 @@ package protocol BatchPart: Sendable {
 }
 
 /// Divides a batch into requests, and retries the operations that were not applied.
-package struct BatchRunner<Item: BatchPart> {
+package struct BatchRunner<Item: PreparedOperation> {
     /// Sends one request, and returns a result for each item.
     package typealias Sender = ([Item], inout RetryBudget) async throws(StoreError) -> [BatchResult]
 
@@ -34,22 +34,22 @@ package struct BatchRunner<Item: BatchPart> {
     /// The leading items that fit into one request, and always at least one item.
     private func itemsForNextRequest(of items: ArraySlice<Item>) -> [Item] {
         var size = 0
-        let part = items.prefix(limits.operations).prefix { item in
+        let fittingItems = items.prefix(limits.operations).prefix { item in
             size += item.byteCount
             return size <= limits.bytes
         }
-        return Array(part.isEmpty ? items.prefix(1) : part)
+        return Array(fittingItems.isEmpty ? items.prefix(1) : fittingItems)
     }
 
     /// Runs the items, and retries those that were not applied while there is time.
     private func runWithRetries(_ items: [Item]) async -> [BatchResult] {
         var results = [BatchResult](repeating: BatchResult(), count: items.count)
         var pending = Array(items.indices)
-        var attempts = RetryBudget(within: timeout)
+        var retryBudget = RetryBudget(within: timeout)
         while !pending.isEmpty {
             let sent = pending.map { items[$0] }
             let received: [BatchResult]
-            do { received = try await send(sent, &attempts) } catch {
+            do { received = try await send(sent, &retryBudget) } catch {
                 received = sent.map { Self.failureResult($0, error) }
             }
             for (index, result) in zip(pending, received) { results[index] = result }
@@ -57,8 +57,8 @@ package struct BatchRunner<Item: BatchPart> {
             if received.contains(where: { $0.error?.code == Reply.batchFullCode }) {
                 // The server ended the batch early because the response reached its size limit. This counts as
                 // progress, and the next request sends the remaining operations.
-                attempts.restartTimeout()
-            } else if !pending.isEmpty, !(await attempts.backoff()) {
+                retryBudget.restartTimeout()
+            } else if !pending.isEmpty, !(await retryBudget.backoff()) {
                 break
             }
         }

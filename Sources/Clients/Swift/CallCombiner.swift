@@ -14,13 +14,13 @@ final class CallCombiner: Sendable {
 
     /// Identifies a request in flight. Later calls to the same destination may be queued behind that request, so pass
     /// this value to `release` when the request completes.
-    struct RequestSlot: Sendable {
+    struct RequestHandle: Sendable {
         fileprivate let destination: Destination
         fileprivate let id: UInt64
     }
 
     private enum Admission {
-        case sendIndividually(RequestSlot?)
+        case sendIndividually(RequestHandle?)
         case queued
         /// The check of whether the server supports streamed batches has not finished.
         case checkingSupport
@@ -66,7 +66,7 @@ final class CallCombiner: Sendable {
             admission = admit(to: destination, headers: headers)
         }
         switch admission {
-        case .sendIndividually(let slot): return .sendIndividually(slot)
+        case .sendIndividually(let handle): return .sendIndividually(handle)
         case .checkingSupport: return .sendIndividually(nil)
         case .queued: break
         }
@@ -79,7 +79,7 @@ final class CallCombiner: Sendable {
         }
     }
 
-    func release(_ slot: RequestSlot) { updateAndSend(slot.destination) { $0.queue.finish(slot.id) } }
+    func release(_ handle: RequestHandle) { updateAndSend(handle.destination) { $0.queue.finish(handle.id) } }
 
     /// Decides whether a call is sent individually or queued. If the call would be queued, but the server is not known
     /// to support streamed batches, starts a check for that support instead.
@@ -90,7 +90,7 @@ final class CallCombiner: Sendable {
                 if state.isCheckingSupport { return (.checkingSupport, false) }
                 if let until = state.batchingPausedUntil, now < until { return (.sendIndividually(nil), false) }
                 if let id = state.queue.startSingleCallRequest(at: now) {
-                    return (.sendIndividually(RequestSlot(destination: destination, id: id)), false)
+                    return (.sendIndividually(RequestHandle(destination: destination, id: id)), false)
                 }
                 guard !state.supportsStreamedBatches else { return (.queued, false) }
                 state.isCheckingSupport = true
@@ -116,45 +116,47 @@ final class CallCombiner: Sendable {
     /// Applies `change` to the destination's state, and then sends the queued calls that need not wait any longer.
     private func updateAndSend(_ destination: Destination, _ change: (inout DestinationState) -> Void) {
         let now: ContinuousClock.Instant = .now
-        let (request, headers, timer) = destinations.locked { destinations in
+        let (request, headers, timerDelay) = destinations.locked { destinations in
             func step(_ state: inout DestinationState) -> (
                 (id: UInt64, calls: [CombinedCall])?, [(String, String)], Duration?
             ) {
                 change(&state)
                 let request = state.queue.takeRequest(at: now)
-                let timer: Duration? = state.hasTimer ? nil : state.queue.sendDeadline.map { $0 - now }
-                if timer != nil { state.hasTimer = true }
-                return (request, state.headers, timer)
+                let timerDelay: Duration? = state.hasTimer ? nil : state.queue.sendDeadline.map { $0 - now }
+                if timerDelay != nil { state.hasTimer = true }
+                return (request, state.headers, timerDelay)
             }
             return step(&destinations[destination, default: DestinationState()])
         }
-        if let timer {
-            HTTPClient.defaultEventLoopGroup.any().scheduleTask(in: TimeAmount(timer)) { [weak self] in
+        if let timerDelay {
+            HTTPClient.defaultEventLoopGroup.any().scheduleTask(in: TimeAmount(timerDelay)) { [weak self] in
                 self?.updateAndSend(destination) { $0.hasTimer = false }
             }
         }
         guard let request else { return }
-        let slot = RequestSlot(destination: destination, id: request.id)
+        let handle = RequestHandle(destination: destination, id: request.id)
         if request.calls.count == 1 {
-            if !request.calls[0].deliver(.sendIndividually(slot)) { release(slot) }
+            if !request.calls[0].deliver(.sendIndividually(handle)) { release(handle) }
         } else {
             let requests: [[CombinedCall]] = CombinedCall.groupIntoRequests(
                 for: request.calls.filter { $0.markSent() }, at: now)
-            for calls in requests { send(calls, to: destination, headers: headers, in: slot) }
-            if requests.isEmpty { release(slot) }
+            for calls in requests { send(calls, to: destination, headers: headers, in: handle) }
+            if requests.isEmpty { release(handle) }
         }
     }
 
+    /// Sends the calls as one streamed batch. With no calls and no `handle`, the batch checks whether the server
+    /// supports streamed batches.
     private func send(
-        _ calls: [CombinedCall], to destination: Destination, headers: [(String, String)], in slot: RequestSlot?
+        _ calls: [CombinedCall], to destination: Destination, headers: [(String, String)], in handle: RequestHandle?
     ) {
         Task {
             let batch = StreamedBatch(calls, to: destination.address)
             let verdict: StreamedBatch.Assessment = await batch.send(over: transport, headers: headers)
             updateAndSend(destination) { state in
-                if let slot { state.queue.finish(slot.id) } else { state.isCheckingSupport = false }
+                if let handle { state.queue.finish(handle.id) } else { state.isCheckingSupport = false }
                 switch verdict {
-                case .worthwhile where slot == nil:
+                case .worthwhile where handle == nil:
                     (state.supportsStreamedBatches, state.batchingPausedUntil) = (true, nil)
                 case .worthwhile: break
                 case .notWorthwhile: state.batchingPausedUntil = .now + Self.failureBackoff
@@ -162,7 +164,7 @@ final class CallCombiner: Sendable {
                     (state.supportsStreamedBatches, state.batchingPausedUntil) = (false, .now + Self.unsupportedBackoff)
                 }
             }
-            if slot == nil { supportCheckWaiters.wakeAll() }
+            if handle == nil { supportCheckWaiters.wakeAll() }
         }
     }
 }

@@ -6,9 +6,9 @@ internal import Synchronization
 /// A call that waits to be sent in a batch with other calls, and then waits for its result.
 final class CombinedCall: Sendable {
     enum Delivery: Sendable {
-        /// The call has had no effect. The caller must send it in a separate request. If a `CallCombiner.RequestSlot`
+        /// The call has had no effect. The caller must send it in a separate request. If a `CallCombiner.RequestHandle`
         /// is attached, it represents that request, and the caller must release it when the request completes.
-        case sendIndividually(CallCombiner.RequestSlot?)
+        case sendIndividually(CallCombiner.RequestHandle?)
         /// The call's result from the batch.
         /// - Parameter leader: the name of the node that leads the key's partition, if the result includes it.
         case result(BatchResult, leader: String?)

@@ -46,7 +46,7 @@ package struct ConnectionSettings: Sendable {
         let milliseconds: Int? = deliveryTimeout.map { Int($0.nanoseconds / 1_000_000) }
         // Despite its name, this hook is the library's only way to configure a socket.
         configuration.http1_1ConnectionDebugInitializer = { channel in
-            channel.closingOnExec().flatMap {
+            channel.closeOnExecFuture().flatMap {
                 guard let milliseconds else { return channel.eventLoop.makeSucceededVoidFuture() }
                 let option = NIOBSDSocket.Option(rawValue: TCP_USER_TIMEOUT)
                 return channel.setOption(.tcpOption(option), value: milliseconds)

@@ -2,6 +2,7 @@ public import KVProtocols
 
 /// When a key expires.
 public struct Expiry: Hashable, Sendable {
+    /// The key's version.
     public var version: Version
     /// The remaining time according to the server's clock, or `nil` if the key does not expire.
     public var ttl: Duration?
@@ -19,6 +20,7 @@ public struct Expiry: Hashable, Sendable {
 package struct TTLDocument: Decodable, Sendable {
     package var key: String
     package var version: String
+    /// The remaining time in seconds.
     package var ttl: Double?
     package var expiresAt: UInt64?
 

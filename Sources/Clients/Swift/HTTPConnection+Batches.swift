@@ -10,11 +10,12 @@ extension HTTPConnection {
         return await BatchRunner(timeout: timeout, send: send).run(items)
     }
 
-    private func send(_ items: [BatchItem], _ attempts: inout RetryBudget) async throws(StoreError) -> [BatchResult] {
+    private func send(_ items: [BatchItem], _ retryBudget: inout RetryBudget) async throws(StoreError) -> [BatchResult]
+    {
         let request = Request(
             .post, "/batch", headers: [("content-type", Reply.jsonMediaType)], body: BatchItem.body(of: items),
             isWrite: items.contains { $0.isWrite })
-        return try await call(request, &attempts) { reply throws(StoreError) in
+        return try await call(request, &retryBudget) { reply throws(StoreError) in
             let documents = try reply.document(BatchResultsDocument.self).results
             let results = zip(items, documents).compactMap { item, document in item.result(document) }
             guard results.count == items.count, documents.count == items.count else {

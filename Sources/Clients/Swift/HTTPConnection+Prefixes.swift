@@ -4,7 +4,7 @@ internal import KVProtocols
 /// The requests that list, count or delete the keys with a given prefix.
 extension HTTPConnection {
     func page(of listing: ListingRequest, after cursor: String) async throws(StoreError) -> ListingPage {
-        var query: [(String, String)] = listing.keys.query
+        var query: [(String, String)] = listing.selection.query
         if let delimiter = listing.delimiter { query.append(("delimiter", delimiter)) }
         if listing.includesValues { query.append(("values", "true")) }
         query.append(("limit", String(listing.pageSize)))
@@ -23,7 +23,7 @@ extension HTTPConnection {
         }
     }
 
-    func scan(_ keys: KeySelection, deletes: Bool, total: inout Int) async throws(StoreError) {
+    func countOrDelete(_ keys: KeySelection, deletes: Bool, total: inout Int) async throws(StoreError) {
         let baseRequest =
             deletes
             ? Request(.delete, "/keys", keys.query + [("all", String(keys.prefix.isEmpty))], isWrite: true)

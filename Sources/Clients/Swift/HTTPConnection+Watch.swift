@@ -16,9 +16,9 @@ extension HTTPConnection {
         let response: Transport.EventResponse
         do throws(TransportFailure) {
             response = try await transport.events(
-                Request(.get, "/watch", query, sendsTimeout: false).pathAndQuery(within: retryBudget.remaining),
+                Request(.get, "/watch", query, sendsTimeout: false).pathAndQuery(timeout: retryBudget.remaining),
                 from: address,
-                headers: server.headers, after: position, heartbeatSeconds: heartbeat, progress: target.needsProgress,
+                headers: server.headers, after: position, heartbeatSeconds: heartbeat, reportsLag: target.reportsLag,
                 within: retryBudget.attemptTimeout(isWrite: false, reservesFailoverTime: server.reservesFailoverTime))
         } catch {
             let failure = StoreError(error, from: address, isWrite: false)
@@ -58,11 +58,12 @@ extension Change {
     package init?(_ event: EventParser.Event) {
         guard let kind = Kind(rawValue: event.name) else { return nil }
         let document: EntryDocument
-        var isLast = true
+        var isLastInTransaction = true
         do {
             document = try JSONDecoder().decode(EntryDocument.self, from: Data(event.data))
             if document.transaction != nil {
-                isLast = try JSONDecoder().decode(TransactionEndMarker.self, from: Data(event.data)).last ?? false
+                isLastInTransaction =
+                    try JSONDecoder().decode(TransactionEndMarker.self, from: Data(event.data)).last ?? false
             }
         } catch { return nil }
         guard let version = Version(document.version), document.value == nil || document.bytes != nil else {
@@ -70,7 +71,7 @@ extension Change {
         }
         self.init(
             kind: kind, key: document.key, value: document.bytes, version: version, expiresAt: document.expiresAt,
-            transaction: document.transaction, isLast: isLast)
+            transaction: document.transaction, isLast: isLastInTransaction)
     }
 
     private struct TransactionEndMarker: Decodable { var last: Bool? }

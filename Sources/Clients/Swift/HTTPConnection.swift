@@ -22,26 +22,26 @@ struct HTTPConnection: StoreConnection {
     /// - Parameters:
     ///   - fromBatchResult: converts the batch result to the call's result, if the request's `batchOperation` was sent
     ///     in a batch with other calls.
-    ///   - read: converts the HTTP response to the call's result, or throws the response's error.
+    ///   - decodeReply: converts the HTTP response to the call's result, or throws the response's error.
     func call<Result>(
         _ request: Request, fromBatchResult: (BatchResult) -> Result? = { _ in nil },
-        _ read: (Reply) throws(StoreError) -> Result
+        _ decodeReply: (Reply) throws(StoreError) -> Result
     ) async throws(StoreError) -> Result {
-        var attempts = RetryBudget(within: timeout)
-        return try await call(request, &attempts, fromBatchResult: fromBatchResult, read)
+        var retryBudget = RetryBudget(within: timeout)
+        return try await call(request, &retryBudget, fromBatchResult: fromBatchResult, decodeReply)
     }
 
     func call<Result>(
-        _ request: Request, _ attempts: inout RetryBudget, fromBatchResult: (BatchResult) -> Result? = { _ in nil },
-        _ read: (Reply) throws(StoreError) -> Result
+        _ request: Request, _ retryBudget: inout RetryBudget, fromBatchResult: (BatchResult) -> Result? = { _ in nil },
+        _ decodeReply: (Reply) throws(StoreError) -> Result
     ) async throws(StoreError) -> Result {
-        try await attempts.run(isWrite: request.isWrite) { attempts throws(StoreError) in
+        try await retryBudget.run(isWrite: request.isWrite) { retryBudget throws(StoreError) in
             let server = try await selectServer(
-                request.key, requiresRecentResponse: request.isWrite || attempts.isRetry, attempts)
-            switch try await trySendInBatch(request, server, attempts) {
-            case .sendIndividually(let slot):
-                defer { if let slot { combiner.release(slot) } }
-                return try await sendAttempt(request, server, attempts, read)
+                request.key, requiresRecentResponse: request.isWrite || retryBudget.isRetry, retryBudget)
+            switch try await trySendInBatch(request, server, retryBudget) {
+            case .sendIndividually(let handle):
+                defer { if let handle { combiner.release(handle) } }
+                return try await sendAttempt(request, server, retryBudget, decodeReply)
             case .result(let result, let leader):
                 return try handleBatchResult(result, to: request, from: server.address, leader: leader, fromBatchResult)
             case .failure(let error):
@@ -62,16 +62,16 @@ struct HTTPConnection: StoreConnection {
     /// Selects a server, and waits until one is usable. Any health probes that this method starts keep running after
     /// the client's call has ended, so a slow address delays only the first request.
     /// - Parameter key: the key by which the request is routed, or `nil` if there is none.
-    func selectServer(_ key: Key?, requiresRecentResponse: Bool, _ attempts: RetryBudget) async throws(StoreError)
+    func selectServer(_ key: Key?, requiresRecentResponse: Bool, _ retryBudget: RetryBudget) async throws(StoreError)
         -> SelectedServer
     {
         let search = ServerSelector.Search(
             key: key, requiresRecentResponse: requiresRecentResponse, startedAt: .now,
-            probeWaitTimeout: attempts.preferredServerHeadStart,
-            isRetry: attempts.isRetry)
+            probeWaitTimeout: retryBudget.preferredServerHeadStart,
+            isRetry: retryBudget.isRetry)
         while !Task.isCancelled {
             let finishedProbeCount = routing.probeWaiters.finishedCount
-            let (decision, probes) = routing.update { $0.step(search, .now) }
+            let (decision, probes) = routing.update { $0.nextStep(search, .now) }
             for probe in probes { Task { await probe.run(for: self) } }
             switch decision {
             case .use(let address):
@@ -79,32 +79,33 @@ struct HTTPConnection: StoreConnection {
                     SelectedServer(
                         address: address,
                         headers: Transport.headers(clusterID: $0.topology.requiredClusterID(at: address)),
-                        reservesFailoverTime: $0.topology.allAddresses.count > 1 && !attempts.isRetry)
+                        reservesFailoverTime: $0.topology.allAddresses.count > 1 && !retryBudget.isRetry)
                 }
             case .fail(let error): throw error
             case .wait:
-                guard attempts.hasTime(after: .zero) else { throw routing.read { $0.noUsableServerError } }
+                guard retryBudget.hasTime(after: .zero) else { throw routing.read { $0.noUsableServerError } }
                 await routing.probeWaiters.wait(after: finishedProbeCount, timeout: search.probeWaitTimeout / 4)
             }
         }
         throw StoreError(.unavailable, "the call was cancelled before its request was sent")
     }
 
-    private func trySendInBatch(_ request: Request, _ server: SelectedServer, _ attempts: RetryBudget)
+    private func trySendInBatch(_ request: Request, _ server: SelectedServer, _ retryBudget: RetryBudget)
         async throws(StoreError)
         -> CombinedCall.Delivery
     {
-        guard let operation = request.batchOperation, attempts.mayShareRequest else { return .sendIndividually(nil) }
+        guard let operation = request.batchOperation, retryBudget.mayShareRequest else { return .sendIndividually(nil) }
         let destination = CallCombiner.Destination(address: server.address, isWrite: request.isWrite)
         return try await combiner.submit(
-            to: destination, headers: server.headers, supportCheckTimeout: attempts.remaining / 3
+            to: destination, headers: server.headers, supportCheckTimeout: retryBudget.remaining / 3
         ) {
             () throws(StoreError) in
             let attemptDeadline: ContinuousClock.Instant =
                 .now
-                + attempts.attemptTimeout(isWrite: request.isWrite, reservesFailoverTime: server.reservesFailoverTime)
+                + retryBudget.attemptTimeout(
+                    isWrite: request.isWrite, reservesFailoverTime: server.reservesFailoverTime)
             return try CombinedCall(
-                operation, deadlines: (attemptDeadline, request.isWrite ? attempts.deadline : attemptDeadline))
+                operation, deadlines: (attemptDeadline, request.isWrite ? retryBudget.deadline : attemptDeadline))
         }
     }
 
@@ -129,19 +130,20 @@ struct HTTPConnection: StoreConnection {
 
     /// Sends the request once.
     func sendAttempt<Result>(
-        _ request: Request, _ server: SelectedServer, _ attempts: RetryBudget,
-        _ read: (Reply) throws(StoreError) -> Result
+        _ request: Request, _ server: SelectedServer, _ retryBudget: RetryBudget,
+        _ decodeReply: (Reply) throws(StoreError) -> Result
     ) async throws(StoreError) -> Result {
-        let limit = attempts.attemptTimeout(isWrite: request.isWrite, reservesFailoverTime: server.reservesFailoverTime)
+        let attemptTimeout = retryBudget.attemptTimeout(
+            isWrite: request.isWrite, reservesFailoverTime: server.reservesFailoverTime)
         do throws(StoreError) {
             let response: ServerResponse
             do throws(TransportFailure) {
                 // For a write, the server gets the attempt's timeout, but the client waits for all the remaining time,
                 // because only the server knows whether the write was applied.
                 response = try await transport.send(
-                    request.method, request.pathAndQuery(within: limit), to: server.address,
+                    request.method, request.pathAndQuery(timeout: attemptTimeout), to: server.address,
                     headers: request.headers + server.headers, body: request.body,
-                    within: request.isWrite ? attempts.remaining : limit)
+                    within: request.isWrite ? retryBudget.remaining : attemptTimeout)
             } catch {
                 throw StoreError(error, from: server.address, isWrite: request.isWrite)
             }
@@ -153,11 +155,11 @@ struct HTTPConnection: StoreConnection {
             let reply = Reply(response: response, address: server.address, isWrite: request.isWrite)
             if response.status >= 400 {
                 let failure = reply.failure()
-                // Pass a "not found" response to `read`, because only the caller knows whether an absent key is an
-                // error.
+                // Pass a "not found" response to `decodeReply`, because only the caller knows whether an absent key is
+                // an error.
                 guard failure.code == Reply.notFoundCode else { throw failure }
             }
-            return try read(reply)
+            return try decodeReply(reply)
         } catch {
             recordServerFailure(error, at: server.address)
             throw error

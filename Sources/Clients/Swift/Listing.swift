@@ -23,7 +23,8 @@ extension StoreClient {
         _ prefix: String = "", delimiter: String? = nil, start: String = "", end: String = "", limit: Int? = nil
     ) -> Listing<String> {
         let request = ListingRequest(
-            keys: KeySelection(prefix: prefix, start: start, end: end), delimiter: delimiter, includesValues: false,
+            selection: KeySelection(prefix: prefix, start: start, end: end), delimiter: delimiter,
+            includesValues: false,
             limit: limit ?? .max)
         return Listing(connection, request) { page in
             let names = page.keys + page.prefixes
@@ -41,7 +42,7 @@ extension StoreClient {
         Entry
     > {
         let request = ListingRequest(
-            keys: KeySelection(prefix: prefix, start: start, end: end), delimiter: nil, includesValues: true,
+            selection: KeySelection(prefix: prefix, start: start, end: end), delimiter: nil, includesValues: true,
             limit: limit ?? .max)
         return Listing(connection, request) { $0.entries }
     }
@@ -81,8 +82,8 @@ public struct Listing<Element: Sendable>: AsyncSequence, Sendable {
 
         public mutating func next() async throws(StoreError) -> Element? {
             guard request.limit >= 0 else { throw StoreError(.invalid, "the limit must not be negative") }
-            while page.isEmpty, request.limit > 0, let last = cursor {
-                let next = try await listing.connection.page(of: request, after: last)
+            while page.isEmpty, request.limit > 0, let currentCursor = cursor {
+                let next = try await listing.connection.page(of: request, after: currentCursor)
                 (page, cursor) = (listing.extractElements(next).prefix(request.limit), next.cursor)
                 request.limit -= page.count
             }
@@ -102,7 +103,7 @@ package struct KeySelection: Sendable {
 }
 
 package struct ListingRequest: Sendable {
-    package let keys: KeySelection
+    package let selection: KeySelection
     package let delimiter: String?
     package let includesValues: Bool
     var limit: Int

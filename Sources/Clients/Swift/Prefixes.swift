@@ -30,7 +30,8 @@ extension StoreClient {
     /// `count(prefix:)`. An empty bound means unbounded. Servers before release 0.5.0 reject non-empty bounds.
     public func count(prefix: String = "", start: String = "", end: String = "") async throws(StoreError) -> Int {
         var total = 0
-        try await connection.scan(KeySelection(prefix: prefix, start: start, end: end), deletes: false, total: &total)
+        try await connection.countOrDelete(
+            KeySelection(prefix: prefix, start: start, end: end), deletes: false, total: &total)
         return total
     }
 
@@ -49,7 +50,7 @@ extension StoreClient {
         }
         var total = 0
         do {
-            try await connection.scan(KeySelection(prefix: prefix), deletes: true, total: &total)
+            try await connection.countOrDelete(KeySelection(prefix: prefix), deletes: true, total: &total)
         } catch {
             guard total > 0 else { throw error }
             throw StoreError(

@@ -10,38 +10,39 @@ struct Probe: Sendable {
     let checksHealth: Bool
 
     /// Runs the probe, and records the result in the client's routing state.
-    func run(for client: HTTPConnection) async {
-        defer { client.routing.probeWaiters.wakeAll() }
+    func run(for connection: HTTPConnection) async {
+        defer { connection.routing.probeWaiters.wakeAll() }
         do throws(StoreError) {
-            let isController = fetchesMap ? try await identifyServer(client) : false
-            if checksHealth, !isController { try await checkHealth(client) }
-            client.routing.update { $0.recordProbe(address, nil, .now) }
+            let isController = fetchesMap ? try await identifyServer(connection) : false
+            if checksHealth, !isController { try await checkHealth(connection) }
+            connection.routing.update { $0.recordProbe(address, nil, .now) }
         } catch {
-            client.routing.update { $0.recordProbe(address, error, .now) }
+            connection.routing.update { $0.recordProbe(address, error, .now) }
         }
     }
 
     /// Requests the cluster map, which only a controller serves. Updates the routing state with the map or, if the
     /// server is a node, with the node's name.
     /// - Returns: whether the server is a controller.
-    private func identifyServer(_ client: HTTPConnection) async throws(StoreError) -> Bool {
-        let reply = try await get("/map", client)
+    private func identifyServer(_ connection: HTTPConnection) async throws(StoreError) -> Bool {
+        let reply = try await get("/map", connection)
         if reply.response.status >= 400 {
             let error = reply.failure()
             guard error.code == "unknown_path", reply.response.isFromNode else { throw error }
-            client.routing.update { $0.topology.record(node: reply.response.header("kv-served-by"), at: address) }
+            connection.routing.update { $0.topology.record(node: reply.response.header("kv-served-by"), at: address) }
             return false
         }
         let map = try reply.document(MapDocument.self)
-        guard client.routing.update({ $0.topology.adoptMap(map, from: address, access: client.transport.access) })
+        guard
+            connection.routing.update({ $0.topology.adoptMap(map, from: address, access: connection.transport.access) })
         else {
             throw reply.notFromKVServerError()
         }
         return true
     }
 
-    private func checkHealth(_ client: HTTPConnection) async throws(StoreError) {
-        let reply = try await get("/health", client)
+    private func checkHealth(_ connection: HTTPConnection) async throws(StoreError) {
+        let reply = try await get("/health", connection)
         let health = ServerHealth(reply.response.body)
         // Older releases ignore the cluster ID in the request header, so the response must confirm the ID.
         if let requiredClusterID, health?.clusterID != requiredClusterID {
@@ -57,12 +58,12 @@ struct Probe: Sendable {
         }
     }
 
-    private func get(_ path: String, _ client: HTTPConnection) async throws(StoreError) -> Reply {
+    private func get(_ path: String, _ connection: HTTPConnection) async throws(StoreError) -> Reply {
         do throws(TransportFailure) {
-            let response = try await client.transport.send(
+            let response = try await connection.transport.send(
                 .get, path, to: address,
                 headers: Transport.headers(clusterID: requiredClusterID) + [(ServerHealth.probeHeader, "true")],
-                within: min(max(.seconds(2), client.timeout / 3), .seconds(10)))
+                within: min(max(.seconds(2), connection.timeout / 3), .seconds(10)))
             return Reply(response: response, address: address, isWrite: false)
         } catch {
             throw StoreError(error, from: address, isWrite: false)

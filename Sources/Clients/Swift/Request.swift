@@ -31,13 +31,14 @@ struct Request: Sendable {
     }
 
     /// The path and query for a request with this timeout.
-    func pathAndQuery(within limit: Duration) -> String {
+    func pathAndQuery(timeout limit: Duration) -> String {
         var query = query
         if sendsTimeout { query.append(("timeout", String(RetryBudget.serverTimeoutMilliseconds(within: limit)))) }
         let pairs = query.map { "\($0)=\($1.percentEncoded)" }
         return pairs.isEmpty ? path : path + "?" + pairs.joined(separator: "&")
     }
 
+    /// The URL path of a key.
     static func path(_ key: String) -> String { "/kv/\(key.percentEncoded)" }
 
     static func json(_ document: some Encodable) throws(StoreError) -> [UInt8] {

@@ -14,6 +14,7 @@ package struct RetryBudget: Sendable {
     /// The remaining time. Never zero, because the caller has already decided to make an attempt.
     var remaining: Duration { max(.milliseconds(1), deadline - .now) }
 
+    /// Whether the call has backed off after a failed attempt.
     var isRetry: Bool { nextBackoff != RetryBudget.backoffBounds.first }
 
     /// Whether the call has enough time to wait for other calls and share a request with them.

@@ -2,6 +2,7 @@ internal import FoundationEssentials
 
 /// The fields that clients need from the `/health` of a node or a controller.
 package struct ServerHealth: Decodable, Sendable {
+    /// How many other nodes the node is connected to, and how many other nodes there are.
     private struct Peers: Decodable {
         var connected: UInt32
         var total: UInt32

@@ -12,6 +12,7 @@ struct ServerSelector: Sendable {
         var key: Key?
         /// Whether the server must have responded within `freshnessWindow`.
         var requiresRecentResponse: Bool
+        /// When the search for a server began.
         var startedAt: Instant
         /// How long to wait for a probe of the preferred server before using a less suitable server.
         var probeWaitTimeout: Duration
@@ -52,7 +53,7 @@ struct ServerSelector: Sendable {
 
     /// Decides the next step of a search. The caller must run the returned probes, and report each result to
     /// `recordProbe`.
-    mutating func step(_ search: Search, _ now: Instant) -> (decision: Decision, probes: [Probe]) {
+    mutating func nextStep(_ search: Search, _ now: Instant) -> (decision: Decision, probes: [Probe]) {
         defer { queuedProbes = [] }
         if isMapStale, now >= nextMapRequestAt ?? now {
             (isMapStale, nextMapRequestAt) = (false, now + Self.minMapRefreshInterval)
@@ -76,14 +77,14 @@ struct ServerSelector: Sendable {
         if preferred.contains(where: { shouldWaitForProbe($0, search, now) }) { return .wait }
         let addresses = topology.allAddresses
         if let address = addresses.first(where: { isUsable($0, search, now) }) { return .use(address) }
-        let cutoff = max(search.startedAt, now - Self.backoffBounds.first)
-        for address in addresses where health[address]?.failure.map({ $0.at < cutoff }) ?? true {
+        let recentFailureCutoff = max(search.startedAt, now - Self.backoffBounds.first)
+        for address in addresses where health[address]?.failure.map({ $0.at < recentFailureCutoff }) ?? true {
             queueProbe(address, now)
         }
         if addresses.contains(where: { shouldWaitForProbe($0, search, now) }) { return .wait }
         // As a last resort, use a server that is not ready. It may still serve this key, or report why it cannot.
         let degraded = addresses.filter { address in
-            guard let failure = health[address]?.failure, failure.at >= cutoff else { return false }
+            guard let failure = health[address]?.failure, failure.at >= recentFailureCutoff else { return false }
             return failure.error.isTemporaryServerError
         }
         if !degraded.isEmpty { return .use(degraded[search.randomIndex % degraded.count]) }

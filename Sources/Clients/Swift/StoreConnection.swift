@@ -8,7 +8,7 @@ package protocol StoreConnection: Sendable {
     var timeout: Duration { get }
     /// Counts the running calls of `withLock` and `withSession`, which an embedded node waits for before it stops.
     /// `nil` unless the connection goes through a node in this process.
-    var holderCounter: LockAndSessionCounter? { get }
+    var lockAndSessionCounter: LockAndSessionCounter? { get }
 
     /// The same connection with another timeout.
     func with(timeout: Duration) -> Self
@@ -37,17 +37,17 @@ package protocol StoreConnection: Sendable {
     func page(of listing: ListingRequest, after cursor: String) async throws(StoreError) -> ListingPage
     /// Counts the selected keys, or deletes them if `deletes` is `true`. Adds the number of keys to `total`, so that
     /// the caller sees the progress even after an error.
-    func scan(_ keys: KeySelection, deletes: Bool, total: inout Int) async throws(StoreError)
+    func countOrDelete(_ keys: KeySelection, deletes: Bool, total: inout Int) async throws(StoreError)
 
     /// Makes one attempt to start a watch.
     /// - Throws: an error with the code `bad_event_id` if the store does not recognize `position`.
     func watch(
-        _ target: WatchTarget, after position: String?, _ attempts: RetryBudget
+        _ target: WatchTarget, after position: String?, _ retryBudget: RetryBudget
     ) async throws(StoreError) -> any WatchSource
 }
 
 extension StoreConnection {
-    package var holderCounter: LockAndSessionCounter? { nil }
+    package var lockAndSessionCounter: LockAndSessionCounter? { nil }
 }
 
 /// When a written value expires.

@@ -12,6 +12,7 @@ final class StreamedBatch: Sendable {
         case worthwhile
         /// The batch failed, or had values so large that separate requests are cheaper.
         case notWorthwhile
+        /// The server, or a proxy in front of it, does not support streamed batches.
         case unsupported
     }
 
@@ -43,7 +44,7 @@ final class StreamedBatch: Sendable {
         let response: ServerResponse
         do {
             response = try await transport.send(
-                .post, Request(.post, "/batch", [("stream", "true")]).pathAndQuery(within: serverTimeout), to: address,
+                .post, Request(.post, "/batch", [("stream", "true")]).pathAndQuery(timeout: serverTimeout), to: address,
                 headers: headers + [("content-type", Reply.jsonMediaType)], body: body, within: clientTimeout
             ) { self.consumeLines(from: &$0) }
         } catch {

@@ -13,6 +13,7 @@ struct Topology: Sendable {
     private(set) var addressesByNode: [String: [ServerAddress]] = [:]
     /// The addresses in `seeds` whose response has identified them as a node or a controller.
     private(set) var identifiedSeeds: Set<ServerAddress> = []
+    /// The node name of each address in `seeds` that has responded as a node.
     private var seedNodeNames: [ServerAddress: String] = [:]
     private var discoveredAddressesByNode: [String: [ServerAddress]] = [:]
     private var clusterID: String?
@@ -42,7 +43,7 @@ struct Topology: Sendable {
 
     mutating func record(node name: String, at address: ServerAddress) {
         seedNodeNames[address] = name
-        rebuildAddressLists(identifying: address)
+        rebuildAddressLists(afterIdentifying: address)
     }
 
     /// Adopts a controller's cluster map. Skips addresses that are malformed or would expose the token.
@@ -69,11 +70,11 @@ struct Topology: Sendable {
                 }
             }
         }
-        rebuildAddressLists(identifying: address)
+        rebuildAddressLists(afterIdentifying: address)
         return true
     }
 
-    private mutating func rebuildAddressLists(identifying address: ServerAddress) {
+    private mutating func rebuildAddressLists(afterIdentifying address: ServerAddress) {
         identifiedSeeds.insert(address)
         addressesByNode = discoveredAddressesByNode
         for (address, name) in seedNodeNames {

@@ -23,12 +23,12 @@ extension HTTPClient {
         let tracker = TrackedRequest(onLines: onLines)
         let task = execute(request: request, delegate: tracker, deadline: deadline)
         // The request's head is written on the same loop, so it cannot be sent between the `isSent` check and `fail`.
-        let withdrawal: Scheduled<Void>? = connectDeadline.map { time in
+        let connectTimer: Scheduled<Void>? = connectDeadline.map { time in
             task.eventLoop.scheduleTask(deadline: time) {
                 if !tracker.isSent.load(ordering: .acquiring) { task.fail(reason: HTTPClientError.connectTimeout) }
             }
         }
-        defer { withdrawal?.cancel() }
+        defer { connectTimer?.cancel() }
         do {
             return try await withTaskCancellationHandler {
                 try await task.futureResult.get()

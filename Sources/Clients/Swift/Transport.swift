@@ -90,14 +90,14 @@ package final class Transport: Sendable {
     ///   - id: the ID of the last event that was read, after which the server resumes.
     ///   - heartbeatSeconds: the heartbeat interval that `target` requests; 1 by default. The stream ends if no data
     ///     arrives for two intervals plus 8 s.
-    ///   - progress: whether a watch's heartbeats should report when the watch is lagging.
+    ///   - reportsLag: whether a watch's heartbeats should report when the watch is lagging.
     ///   - timeout: the timeout for opening the stream.
     /// - Returns: the events, or the response that the server sent instead.
     package func events(
         _ target: String, from address: ServerAddress, headers: [(String, String)] = [], after id: String?,
-        heartbeatSeconds: Int? = nil, progress: Bool = false, within timeout: Duration
+        heartbeatSeconds: Int? = nil, reportsLag: Bool = false, within timeout: Duration
     ) async throws(TransportFailure) -> EventResponse {
-        var headers = headers + [("accept", progress ? "text/event-stream;progress=true" : "text/event-stream")]
+        var headers = headers + [("accept", reportsLag ? "text/event-stream;progress=true" : "text/event-stream")]
         if let id { headers.append(("last-event-id", id)) }
         var request = HTTPClientRequest(url: address.url + target)
         request.headers = authorizedHeaders(headers)
@@ -123,6 +123,7 @@ package final class Transport: Sendable {
         case response(ServerResponse)
     }
 
+    /// Returns `headers` with the cluster's token added, if there is one.
     private func authorizedHeaders(_ headers: [(String, String)]) -> HTTPHeaders {
         var fields = HTTPHeaders(headers)
         if let token = access.token { fields.add(name: "authorization", value: "Bearer \(token)") }

@@ -51,6 +51,7 @@ extension StoreClient {
             code: "condition_failed")
     }
 
+    /// Writes `value`, or deletes the key if it is `nil`, provided that the key has not changed since `entry` was read.
     private nonisolated(nonsending) func replace(
         _ key: String, _ entry: Entry?, with value: (some Encodable)?, ttl: Duration?
     ) async throws(StoreError) {

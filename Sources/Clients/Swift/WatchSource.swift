@@ -6,7 +6,7 @@ package struct WatchTarget: Sendable {
     /// The heartbeat interval; `nil` for the server's default.
     package var heartbeat: Duration?
     /// Whether heartbeats must report when the stream is lagging.
-    var needsProgress = false
+    var reportsLag = false
 }
 
 /// One message of a watch's stream.

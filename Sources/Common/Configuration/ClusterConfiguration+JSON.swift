@@ -16,6 +16,7 @@ extension ClusterConfiguration {
 
     private var clusterJSON: JSONNode.Value { clusterJSON(allowingBootstrap: allowBootstrap) }
 
+    /// The `cluster` section, with the given value in place of the configured `allow_bootstrap`.
     func clusterJSON(allowingBootstrap allowBootstrap: Bool) -> JSONNode.Value {
         let security = securityDirectory.map { [("security_folder", JSONNode.Value.string($0))] } ?? []
         // Omit newer settings that have their default values, because joining nodes inherit this object, and older

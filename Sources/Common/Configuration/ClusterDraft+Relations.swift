@@ -38,12 +38,12 @@ extension ClusterDraft {
     }
 
     private func checkUniqueNames(_ problems: inout ProblemLog) {
-        var seen: [String: String] = [:]
+        var pathsByName: [String: String] = [:]
         for name in nodes.compactMap(\.name) {
-            if let first = seen[name.value] {
+            if let first = pathsByName[name.value] {
                 problems.report(name, "the name \(quoted(name.value)) is already used at \(first)")
             } else {
-                seen[name.value] = name.path
+                pathsByName[name.value] = name.path
             }
         }
     }

@@ -17,9 +17,11 @@ struct ClusterDraft {
     private var allowBootstrap: Located<Bool>?
     private(set) var isolateZones: Located<Bool>?
     private(set) var hosts: [String]?
+    /// The separate controller process; also `nil` if the controller is embedded.
     private(set) var controller: ServerDraft?
     private var hasEmbeddedController = false
     private(set) var nodes: [NodeDraft] = []
+    /// The number of nodes that the file lists, including those that are not objects and are missing from `nodes`.
     private(set) var nodeCount: Int?
 
     static let rootKeys = ["$schema", "cluster", "controller", "nodes"]

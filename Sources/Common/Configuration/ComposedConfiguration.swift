@@ -45,6 +45,7 @@ package struct ComposedConfiguration {
         try ClusterConfiguration.validate(tree, source: "the configuration", knownBackends: knownBackends)
     }
 
+    /// The whole JSON document: `root` with the nodes added, and each node's Redis listener wrapped in an array.
     private var tree: JSONNode {
         var (root, nodes) = (root, nodes)
         for index in nodes.indices {

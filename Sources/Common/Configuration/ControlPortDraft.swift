@@ -18,8 +18,8 @@ struct ControlPortDraft {
             defaultAdvertised?.value = nodeAddress.with(port: listen.value.port)
         }
         advertise = ServerDraft.readAdvertisedAddress(
-            "control_advertise", for: defaultAdvertised, "control_listen", fields, &problems)
-        publicURL = ServerDraft.readURL("control_url", for: advertise, scheme: scheme, fields, &problems)
+            "control_advertise", defaultingTo: defaultAdvertised, "control_listen", fields, &problems)
+        publicURL = ServerDraft.readURL("control_url", defaultingTo: advertise, scheme: scheme, fields, &problems)
     }
 
     var value: ControlPortConfiguration? {

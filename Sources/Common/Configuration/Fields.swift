@@ -110,6 +110,7 @@ struct Fields {
         return Located(value: value, path: path(of: name), origin: node.origin)
     }
 
+    /// Reads an integer, or a string with a unit. `shown` is the value as error messages print it.
     private func number(_ node: JSONNode, named name: String, _ log: inout ProblemLog) -> (Int64, shown: String)? {
         var (expected, found): (String, String) = ("an integer", node.typeDescription)
         switch (node.value, Quantity(ofSetting: name)) {

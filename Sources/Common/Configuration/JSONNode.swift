@@ -24,6 +24,7 @@ struct JSONNode: Hashable, Sendable {
         }
     }
 
+    /// A field of a JSON object.
     struct Member: Hashable, Sendable {
         var name: String
         /// The location of the name.

@@ -36,19 +36,20 @@ package struct JoinConfiguration {
         let maxValueBytes: Int = limits.map(\.maxValueBytes).max() ?? defaultLimits.ordinary
         let maxRedisValueBytes: Int = limits.map(\.maxRedisValueBytes).max() ?? defaultLimits.redis
         if (maxValueBytes, maxRedisValueBytes) != (defaultLimits.ordinary, defaultLimits.redis) {
-            template.set(node: "limits", "max_value_bytes", to: maxValueBytes)
+            template.set(nodeField: "limits", "max_value_bytes", to: maxValueBytes)
             let matchesDefault: Bool = maxRedisValueBytes == min(maxValueBytes, defaultLimits.redis)
-            template.set(node: "limits", "max_redis_value_bytes", to: matchesDefault ? nil : maxRedisValueBytes)
+            template.set(nodeField: "limits", "max_redis_value_bytes", to: matchesDefault ? nil : maxRedisValueBytes)
         }
-        template.set(node: "limits", "max_body_bytes", to: limits.map(\.maxBodyBytes).max())
+        template.set(nodeField: "limits", "max_body_bytes", to: limits.map(\.maxBodyBytes).max())
         if let timeout = limits.map(\.redisScriptTimeout).max(),
             timeout != .milliseconds(RedisDraft.defaultScriptTimeoutMilliseconds)
         {
-            template.set(node: "limits", "redis_script_timeout_ms", to: Int((timeout / .milliseconds(1)).rounded()))
+            template.set(
+                nodeField: "limits", "redis_script_timeout_ms", to: Int((timeout / .milliseconds(1)).rounded()))
         }
         let types = cluster.nodes.map(\.backend.type)
         let counts = Dictionary(types.map { ($0, 1) }, uniquingKeysWith: +)
-        template.set(node: "backend", "type", to: types.first { counts[$0] == counts.values.max() })
+        template.set(nodeField: "backend", "type", to: types.first { counts[$0] == counts.values.max() })
         return template.text
     }
 
@@ -103,17 +104,18 @@ package struct JoinConfiguration {
         root.set(["cluster", "partitions"], to: Self.jsonNode(.integer(Int64(partitions))))
     }
 
+    /// Sets the node's data directory. `securityDirectory` is ignored unless the cluster is secured.
     package mutating func set(dataDirectory: String, securityDirectory: String) {
-        set(node: "backend", "path", to: dataDirectory)
+        set(nodeField: "backend", "path", to: dataDirectory)
         if isSecured { root.set(["cluster", "security_folder"], to: Self.jsonNode(.string(securityDirectory))) }
     }
 
     /// Sets a field of the node, unless the value is `nil`.
-    package mutating func set(node path: String..., to value: String?) {
+    package mutating func set(nodeField path: String..., to value: String?) {
         if let value { node.set(path[...], to: Self.jsonNode(.string(value))) }
     }
 
-    package mutating func set(node path: String..., to value: Int?) {
+    package mutating func set(nodeField path: String..., to value: Int?) {
         if let value { node.set(path[...], to: Self.jsonNode(.integer(Int64(value)))) }
     }
 

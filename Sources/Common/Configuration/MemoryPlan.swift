@@ -16,12 +16,12 @@ package struct MemoryPlan: Hashable, Sendable {
         /// The maximum size of the overlay (write buffer). It is twice `overlayBytes`, because the overlay accepts
         /// records from peers up to that size.
         var writeBufferBytes: Int { 2 * overlayBytes }
-        var redisWorkBytes: Int { redisDatabases * MemoryPlan.redisWorkBytesPerDatabase }
+        var redisCommandBytes: Int { redisDatabases * MemoryPlan.redisCommandBytesPerDatabase }
         package var minimumBytes: Int { total(\.minimum) }
         var preferredBytes: Int { total(\.preferred) }
 
         private func total(_ size: (Pool) -> Int) -> Int {
-            writeBufferBytes + redisWorkBytes + httpPorts * (size(.requests) + size(.responses))
+            writeBufferBytes + redisCommandBytes + httpPorts * (size(.requests) + size(.responses))
                 + redisListeners * size(.redisBuffers) + (overlayBytes > 0 ? size(.backups) : 0)
         }
     }
@@ -41,7 +41,7 @@ package struct MemoryPlan: Hashable, Sendable {
 
     /// The memory that a leader needs to run the commands of one Redis database: 256 MiB for one request, because it
     /// runs one at a time, plus 64 MiB for the heap of one script.
-    private static let redisWorkBytesPerDatabase = (256 + 64) << 20
+    private static let redisCommandBytesPerDatabase = (256 + 64) << 20
 
     package let totalBytes: Int
     /// The memory for the requests of each HTTP port.

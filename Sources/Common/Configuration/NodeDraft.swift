@@ -23,7 +23,7 @@ struct NodeDraft {
         control = ControlPortDraft(fields, nodeAddress: server.advertise?.value, scheme: scheme, &problems)
         peerListen = ServerDraft.readListenAddress("peer_listen", fields, &problems)
         peerAdvertise = ServerDraft.readAdvertisedAddress(
-            "peer_advertise", for: peerListen, "peer_listen", fields, &problems)
+            "peer_advertise", defaultingTo: peerListen, "peer_listen", fields, &problems)
         redis = RedisDraft.readAll(in: fields, &problems)
         zone = NodeDraft.readZone(fields, &problems)
         weight = fields.integer("weight", in: 1...10_000, default: 100, &problems)
@@ -76,8 +76,8 @@ extension NodeDraft {
         _ fields: Fields, hasControlPort: Bool, redis: [RedisDraft], _ problems: inout ProblemLog
     ) -> LimitsConfiguration? {
         guard let fields = fields.object("limits", knownNames: limitKeys, &problems) else { return nil }
-        let value = fields.integer("max_value_bytes", in: 1...64 * mebibyte, default: mebibyte, &problems)
-        let valueLimit = value?.value ?? mebibyte
+        let maxValue = fields.integer("max_value_bytes", in: 1...64 * mebibyte, default: mebibyte, &problems)
+        let valueLimit = maxValue?.value ?? mebibyte
         let body = fields.integer(
             "max_body_bytes", in: 4096...256 * mebibyte, default: 2 * valueLimit + mebibyte, &problems)
         let overlay = fields.integer(
@@ -96,16 +96,16 @@ extension NodeDraft {
             "max_streams", in: 1...1_048_576, default: LimitsConfiguration.defaultMaxStreams, &problems)
         let keepAlive = fields.integer("keep_alive_ms", in: 1_000...3_600_000, default: 120_000, &problems)
         let memory = fields.integer("memory_bytes", in: mebibyte...1 << 50, default: 0, &problems)
-        let script = fields.integer(
+        let scriptTimeout = fields.integer(
             "redis_script_timeout_ms", in: 10...60_000, default: RedisDraft.defaultScriptTimeoutMilliseconds, &problems)
         // The default of `max_redis_value_bytes` is capped at `max_value_bytes` if that is set explicitly, and at half
         // of `overlay_bytes`.
         let inheritedValueLimit: Int = fields.jsonNode("max_value_bytes") == nil ? .max : valueLimit
-        let redisValue = fields.integer(
+        let maxRedisValue = fields.integer(
             "max_redis_value_bytes", in: 1...ValueLimits.defaults.redis,
             default: min(ValueLimits.defaults.redis, inheritedValueLimit, (overlay?.value ?? .max) / 2), &problems)
-        guard let value, let body, let overlay, let segment, let inflight, let scrub, let scrubInterval, let reserve,
-            let streams, let keepAlive, let memory, let script, let redisValue
+        guard let maxValue, let body, let overlay, let segment, let inflight, let scrub, let scrubInterval, let reserve,
+            let streams, let keepAlive, let memory, let scriptTimeout, let maxRedisValue
         else { return nil }
         let components = MemoryPlan.Components(
             overlayBytes: overlay.value, hasControlPort: hasControlPort, redis: redis.compactMap(\.value))
@@ -117,11 +117,12 @@ extension NodeDraft {
                 &problems),
             checkMinimum(2 * valueLimit, overlay, "two values of max_value_bytes \(valueLimit)", &problems)
                 && checkMinimum(
-                    2 * redisValue.value, overlay, "two values of max_redis_value_bytes \(redisValue.value)", &problems),
+                    2 * maxRedisValue.value, overlay, "two values of max_redis_value_bytes \(maxRedisValue.value)",
+                    &problems),
             checkMinimum(
                 valueLimit + 65536, segment, "one value of max_value_bytes \(valueLimit) and its frame", &problems),
             redis.isEmpty
-                || [value, redisValue].allSatisfy {
+                || [maxValue, maxRedisValue].allSatisfy {
                     checkMinimum(RedisDraft.minimumValueBytes, $0, "a Redis listener", &problems)
                 },
             memory.value == 0
@@ -129,22 +130,23 @@ extension NodeDraft {
         ]
         guard sizeChecks.allSatisfy({ $0 }) else { return nil }
         return LimitsConfiguration(
-            maxValueBytes: value.value, maxBodyBytes: body.value, overlayBytes: overlay.value,
+            maxValueBytes: maxValue.value, maxBodyBytes: body.value, overlayBytes: overlay.value,
             journalSegmentBytes: segment.value, maxInflight: inflight.value,
             scrubBytesPerSecond: scrub.value, scrubInterval: .milliseconds(scrubInterval.value),
             diskReserveBytes: reserve.value, maxStreams: streams.value, keepAlive: .milliseconds(keepAlive.value),
-            memoryBytes: memory.value == 0 ? nil : memory.value, maxRedisValueBytes: redisValue.value,
-            redisScriptTimeout: .milliseconds(script.value))
+            memoryBytes: memory.value == 0 ? nil : memory.value, maxRedisValueBytes: maxRedisValue.value,
+            redisScriptTimeout: .milliseconds(scriptTimeout.value))
     }
 
     private static func describeMemoryNeeds(of components: MemoryPlan.Components) -> String {
-        let redis = components.redisDatabases > 0 ? ", \(components.redisWorkBytes) for Redis commands" : ""
-        let buffers = components.minimumBytes - components.writeBufferBytes - components.redisWorkBytes
+        let redis = components.redisDatabases > 0 ? ", \(components.redisCommandBytes) for Redis commands" : ""
+        let buffers = components.minimumBytes - components.writeBufferBytes - components.redisCommandBytes
         return
             "this node, which needs \(components.writeBufferBytes) bytes for twice overlay_bytes\(redis) and \(buffers) "
             + "for clients' buffers"
     }
 
+    /// Returns whether `field` is at least `minimum`. If not, reports that it is too small for `purpose`.
     private static func checkMinimum(
         _ minimum: Int, _ field: Located<Int>, _ purpose: String, _ problems: inout ProblemLog
     ) -> Bool {

@@ -103,9 +103,9 @@ extension Overrides {
             case .root(let path):
                 root.set(path[...], to: newValue)
             case .node(let path):
-                if let index { root.changeNodes(only: index) { $0.set(path[...], to: newValue) } }
+                if let index { root.changeNodes(onlyAt: index) { $0.set(path[...], to: newValue) } }
             case .redis(let name):
-                if let index { root.changeNodes(only: index) { $0.setInFirstRedisListener(name, to: newValue) } }
+                if let index { root.changeNodes(onlyAt: index) { $0.setInFirstRedisListener(name, to: newValue) } }
             case .allProcesses(let path):
                 if root.hasSeparateController { root.set((["controller"] + path)[...], to: newValue) }
                 root.changeNodes { $0.set(path[...], to: newValue) }
@@ -156,7 +156,7 @@ extension JSONNode {
     }
 
     /// Applies `change` to every element of `nodes`, or only to the one at `index`.
-    fileprivate mutating func changeNodes(only index: Int? = nil, _ change: (inout JSONNode) -> Void) {
+    fileprivate mutating func changeNodes(onlyAt index: Int? = nil, _ change: (inout JSONNode) -> Void) {
         guard var list = member("nodes"), case .array(var nodes) = list.value else { return }
         for position in nodes.indices where index == nil || index == position { change(&nodes[position]) }
         list.value = .array(nodes)

@@ -5,6 +5,7 @@ struct RedisDraft {
     private let database: Located<String>?
     private let timeout: Located<Int>?
 
+    /// The names of the listener's settings in the JSON configuration.
     static let keys = ["listen", "advertise", "database", "timeout_ms"]
     static let maximumListeners = 16
     /// The lowest `max_value_bytes` with which a node can have a Redis listener. Redis collections are stored in pages.
@@ -37,7 +38,7 @@ struct RedisDraft {
 
     private init(_ fields: Fields, _ problems: inout ProblemLog) {
         listen = ServerDraft.readListenAddress("listen", fields, &problems)
-        advertise = ServerDraft.readAdvertisedAddress("advertise", for: listen, "listen", fields, &problems)
+        advertise = ServerDraft.readAdvertisedAddress("advertise", defaultingTo: listen, "listen", fields, &problems)
         database = Self.readDatabase(fields, &problems)
         timeout = fields.integer("timeout_ms", in: 100...60_000, default: 1_500, &problems)
     }

@@ -12,14 +12,15 @@ struct ServerDraft {
     private(set) var backend: BackendDraft
     private(set) var log: LogConfiguration?
 
+    /// The names of these settings in the JSON configuration.
     static let keys = ["listen", "advertise", "public_url", "backend", "log"]
 
     init(_ fields: Fields, scheme: String, factories: [BackendFactory], _ problems: inout ProblemLog) {
         path = fields.path
         origin = fields.origin
         listen = ServerDraft.readListenAddress("listen", fields, &problems)
-        advertise = ServerDraft.readAdvertisedAddress("advertise", for: listen, "listen", fields, &problems)
-        publicURL = ServerDraft.readURL("public_url", for: advertise, scheme: scheme, fields, &problems)
+        advertise = ServerDraft.readAdvertisedAddress("advertise", defaultingTo: listen, "listen", fields, &problems)
+        publicURL = ServerDraft.readURL("public_url", defaultingTo: advertise, scheme: scheme, fields, &problems)
         backend = BackendDraft(fields, factories: factories, &problems)
         log = ServerDraft.readLogSettings(fields, &problems)
     }
@@ -33,7 +34,7 @@ struct ServerDraft {
 
     /// Reads a base URL, which defaults to the URL of `address`.
     static func readURL(
-        _ name: String, for address: Located<NetworkAddress>?, scheme: String, _ fields: Fields,
+        _ name: String, defaultingTo address: Located<NetworkAddress>?, scheme: String, _ fields: Fields,
         _ problems: inout ProblemLog
     ) -> Located<String>? {
         guard fields.jsonNode(name) != nil else {
@@ -55,7 +56,7 @@ struct ServerDraft {
     /// Reads the setting `name`: a `host:port` to which other processes can connect. Defaults to `listen`.
     /// - Parameter listenName: the name of the setting that `listen` was read from, for error messages.
     static func readAdvertisedAddress(
-        _ name: String, for listen: Located<NetworkAddress>?, _ listenName: String, _ fields: Fields,
+        _ name: String, defaultingTo listen: Located<NetworkAddress>?, _ listenName: String, _ fields: Fields,
         _ problems: inout ProblemLog
     ) -> Located<NetworkAddress>? {
         guard fields.jsonNode(name) != nil else {
@@ -115,6 +116,7 @@ struct BackendDraft {
     private(set) var options: [String: OptionValue]?
     private(set) var optionOrigins: [String: Origin] = [:]
 
+    /// The names of the backend's settings in the JSON configuration.
     static let keys = ["type", "path", "library", "options"]
 
     /// The longest path that Linux accepts, excluding the terminating NUL.

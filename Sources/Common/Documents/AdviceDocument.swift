@@ -2,33 +2,34 @@
 package struct AdviceDocument: Codable, Hashable, Sendable {
     /// A precondition that the operator must verify, because the cluster cannot. The advice's `text` states it in
     /// words.
-    package struct Condition: OpenEnum {
+    package struct Precondition: OpenEnum {
         package let rawValue: String
         package init(rawValue: String) { self.rawValue = rawValue }
 
-        package static let always: Condition = "always"
+        package static let always: Precondition = "always"
         /// The node's machine is available, with or without its data directory.
-        package static let canReturn: Condition = "can_return"
+        package static let canReturn: Precondition = "can_return"
         /// The node's machine is available, so the node can rejoin as a new member. The operator must stop the node's
         /// process first.
-        package static let canReturnAsNew: Condition = "can_return_as_new"
+        package static let canReturnAsNew: Precondition = "can_return_as_new"
         /// The node still has its data directory.
-        package static let hasDirectory: Condition = "has_directory"
-        package static let lostDirectory: Condition = "lost_directory"
+        package static let hasDirectory: Precondition = "has_directory"
+        package static let lostDirectory: Precondition = "lost_directory"
         /// The nodes cannot return with their data.
-        package static let dataIsGone: Condition = "data_is_gone"
-        package static let willNotReturn: Condition = "will_not_return"
-        package static let newCluster: Condition = "new_cluster"
-        package static let existingCluster: Condition = "existing_cluster"
-        package static let isMember: Condition = "is_member"
-        package static let isNotMember: Condition = "is_not_member"
+        package static let dataIsGone: Precondition = "data_is_gone"
+        package static let willNotReturn: Precondition = "will_not_return"
+        package static let newCluster: Precondition = "new_cluster"
+        package static let existingCluster: Precondition = "existing_cluster"
+        /// The unverified node belongs to the cluster. `isNotMember` is the opposite.
+        package static let isMember: Precondition = "is_member"
+        package static let isNotMember: Precondition = "is_not_member"
         /// The cluster has split into two diverged branches, and the operator chooses to keep the other branch.
-        package static let keepOtherBranch: Condition = "keep_other"
+        package static let keepOtherContinuation: Precondition = "keep_other"
         /// The nodes are stopped, and the operator accepts the recovery plan.
-        package static let areStopped: Condition = "are_stopped"
+        package static let areStopped: Precondition = "are_stopped"
         /// The nodes were restored from copies, or dropped by an earlier recovery.
-        package static let areOutdated: Condition = "are_outdated"
-        package static let hasBackup: Condition = "has_backup"
+        package static let areOutdated: Precondition = "are_outdated"
+        package static let hasBackup: Precondition = "has_backup"
     }
 
     package struct Command: Codable, Hashable, Sendable {
@@ -44,13 +45,13 @@ package struct AdviceDocument: Codable, Hashable, Sendable {
         }
     }
 
-    package let when: Condition
+    package let when: Precondition
     /// The nodes that the condition is about.
     package let nodes: [String]
     package let text: String
     package let commands: [Command]
 
-    package init(when: Condition, _ nodes: [String] = [], _ text: String, _ commands: [Command] = []) {
+    package init(when: Precondition, _ nodes: [String] = [], _ text: String, _ commands: [Command] = []) {
         self.when = when
         self.nodes = nodes
         self.text = text

@@ -25,6 +25,7 @@ package struct HealthDocument: Codable, Hashable, Sendable {
         package static let starting: Verdict = "starting"
     }
 
+    /// A fixed text. The cluster's health is in `verdict`.
     package var status = "controller up"
     /// The number of nodes that are up; the same as `nodes.up`.
     package var workersCount: Int
@@ -129,6 +130,7 @@ package struct PartitionCountsDocument: Codable, Hashable, Sendable {
 package struct NodeHealthDocument: Codable, Hashable, Sendable {
     package struct Partitions: Codable, Hashable, Sendable {
         package var replicas: Int
+        /// The number of partitions that the node leads.
         package var leading: Int
         package var leaderless: Int
 

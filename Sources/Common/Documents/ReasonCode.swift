@@ -11,6 +11,7 @@ package struct ReasonCode: OpenEnum {
     package static let controllerDiskFull: ReasonCode = "controller_disk_full"
     package static let controllerTokensStale: ReasonCode = "controller_tokens_stale"
     package static let noController: ReasonCode = "no_controller"
+    /// The response lacks the heartbeats of some running nodes.
     package static let partialView: ReasonCode = "partial_view"
     package static let leftBehind: ReasonCode = "left_behind"
     package static let noQuorum: ReasonCode = "no_quorum"
@@ -22,6 +23,7 @@ package struct ReasonCode: OpenEnum {
     package static let nodeDown: ReasonCode = "node_down"
     package static let nodeFailed: ReasonCode = "node_failed"
     package static let nodeDegraded: ReasonCode = "node_degraded"
+    /// A node is configured, but has never sent a heartbeat.
     package static let nodeWaiting: ReasonCode = "node_waiting"
     package static let nodeRejected: ReasonCode = "node_rejected"
     package static let linkDown: ReasonCode = "link_down"
@@ -33,6 +35,7 @@ package struct ReasonCode: OpenEnum {
     package static let unknownCluster: ReasonCode = "unknown_cluster"
     package static let draining: ReasonCode = "draining"
     package static let drained: ReasonCode = "drained"
+    /// The node reports a problem that has no code of its own.
     package static let nodeReported: ReasonCode = "node_reported"
 
     // MARK: Events only

@@ -46,14 +46,14 @@ package enum Base64 {
         return result
     }
 
-    private static func decode(_ text: ArraySlice<UInt8>, _ values: [UInt8]) -> [UInt8]? {
+    private static func decode(_ text: ArraySlice<UInt8>, _ table: [UInt8]) -> [UInt8]? {
         guard text.count % 4 != 1 else { return nil }
         var result = [UInt8]()
         result.reserveCapacity(text.count / 4 * 3 + 2)
         var group: UInt32 = 0
         var bitCount: UInt32 = 0
         for byte in text {
-            let value = values[Int(byte)]
+            let value = table[Int(byte)]
             guard value < 64 else { return nil }
             group = (group << 6 | UInt32(value)) & 0xFFFF
             bitCount += 6
@@ -68,8 +68,8 @@ package enum Base64 {
 
     /// Maps each byte to its 6-bit value in `alphabet`, or to 0xFF if it is not in the alphabet.
     private static func decodingTable(for alphabet: [UInt8]) -> [UInt8] {
-        var values = [UInt8](repeating: 0xFF, count: 256)
-        for (value, byte) in alphabet.enumerated() { values[Int(byte)] = UInt8(value) }
-        return values
+        var table = [UInt8](repeating: 0xFF, count: 256)
+        for (value, byte) in alphabet.enumerated() { table[Int(byte)] = UInt8(value) }
+        return table
     }
 }

@@ -19,7 +19,7 @@ package struct ByteSink {
     package init(capacity: Int) {
         // Avoids `Array`'s initializers that take a count, which look up the array's type at run time on every call.
         self.init()
-        grow(by: max(32, capacity))
+        growCapacity(by: max(32, capacity))
     }
 
     /// Removes and returns the bytes written.
@@ -43,19 +43,19 @@ package struct ByteSink {
     /// Appends `length` bytes, which `write` fills in.
     @inlinable @inline(__always)
     mutating func extend(by length: Int, _ write: (UnsafeMutableRawBufferPointer) -> Void) {
-        if bytes.count - count < length { grow(by: length) }
+        if bytes.count - count < length { growCapacity(by: length) }
         bytes.withUnsafeMutableBytes { write(UnsafeMutableRawBufferPointer(rebasing: $0[count..<count + length])) }
         count += length
     }
 
     @usableFromInline
-    mutating func grow(by length: Int) {
+    mutating func growCapacity(by length: Int) {
         bytes.append(contentsOf: repeatElement(0, count: max(length, bytes.count)))
     }
 
     @inlinable @inline(__always)
     package mutating func append(_ byte: UInt8) {
-        if count == bytes.count { grow(by: 1) }
+        if count == bytes.count { growCapacity(by: 1) }
         bytes[count] = byte
         count += 1
     }
@@ -127,12 +127,12 @@ package struct EightBytes {
     }
 
     @inlinable @inline(__always)
-    package func below(_ limit: UInt8) -> UInt64 {
+    package func maskBelow(_ limit: UInt8) -> UInt64 {
         (word &- EightBytes.lowBits &* UInt64(limit)) & ~word & EightBytes.highBits
     }
 
     @inlinable @inline(__always)
-    package func equal(to byte: UInt8) -> UInt64 {
+    package func maskEqual(to byte: UInt8) -> UInt64 {
         let difference = word ^ EightBytes.lowBits &* UInt64(byte)
         return (difference &- EightBytes.lowBits) & ~difference & EightBytes.highBits
     }
@@ -143,7 +143,7 @@ package struct EightBytes {
 
     /// The mask of the bytes that are 127 or above.
     @inlinable @inline(__always)
-    package var delOrNonASCII: UInt64 { (word | (word &+ EightBytes.lowBits)) & EightBytes.highBits }
+    package var maskDELOrNonASCII: UInt64 { (word | (word &+ EightBytes.lowBits)) & EightBytes.highBits }
 }
 
 /// The value of a hexadecimal digit; `nil` for anything else.

@@ -84,7 +84,9 @@ package struct JSONScanner {
         while offset < bytes.count {
             if bytes.count - offset >= 8 {
                 let text = EightBytes(bytes, at: offset)
-                let special = text.below(0x20) | text.equal(to: UInt8(ascii: "\"")) | text.equal(to: UInt8(ascii: "\\"))
+                let special =
+                    text.maskBelow(0x20) | text.maskEqual(to: UInt8(ascii: "\""))
+                    | text.maskEqual(to: UInt8(ascii: "\\"))
                 if special == 0 {
                     highBits |= text.nonASCII
                     offset += 8

@@ -84,6 +84,7 @@ package enum Posix {
         Glibc.open(path, flags, mode)
     }
 
+    /// The symbolic name of an error number, for `StorageError.cause`.
     private static func name(of number: Int32) -> String {
         switch number {
         case ENOSPC: "ENOSPC"

@@ -59,8 +59,8 @@ struct ClusterView {
         node.launch?.isJoined ?? !(settings.nodes.isEmpty || settings.nodes.contains(node.name))
     }
 
-    /// The live members that know that a recovery has dropped them, that is, has continued the cluster without them.
-    var droppedMembers: [NodeRecord] {
+    /// The live nodes that know that a disaster recovery has dropped them from the cluster.
+    var droppedNodes: [NodeRecord] {
         state.members.filter { detector.isLive($0.id) && heartbeats[$0.id]?.leftBehind != nil }
     }
 
@@ -85,8 +85,8 @@ struct ClusterView {
         isolatesZones ? ZoneIsolation.distinctZoneCount(nodes.map(\.zone)) : nodes.count
     }
 
-    /// The members in the order of the configuration file, followed by the unlisted ones in order of ID.
-    var orderedMembers: [NodeRecord] {
+    /// The cluster's nodes in the order of the configuration file, followed by the unlisted ones in order of ID.
+    var orderedNodes: [NodeRecord] {
         let rank = Dictionary(settings.nodes.enumerated().map { ($1, $0) }) { first, _ in first }
         return state.members.sorted {
             (rank[$0.name] ?? Int.max, $0.id) < (rank[$1.name] ?? Int.max, $1.id)
@@ -140,6 +140,7 @@ struct ClusterView {
         return reportedReasons + conditions(of: node).map(\.message).filter { !reportedReasons.contains($0) }
     }
 
+    /// Whether the node reports that it has quarantined its replica of the partition because of corruption.
     func isQuarantined(_ node: NodeID, in partition: Int) -> Bool {
         heartbeats[node]?.corruption?.quarantined.contains(PartitionID(UInt16(partition))) == true
     }
@@ -150,6 +151,8 @@ struct ClusterView {
         conditions(of: node).contains { [.diskStalled, .eventLoopBlocked, .isolated].contains($0.code) }
     }
 
+    /// Whether the node is healthy enough to count towards the partition's quorums. Does not check that it has a
+    /// replica of the partition.
     func canVote(_ node: NodeID, in partition: Int) -> Bool {
         detector.isLive(node) && !isQuarantined(node, in: partition) && !isUnresponsive(node)
     }

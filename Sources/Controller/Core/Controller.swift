@@ -33,7 +33,7 @@ public actor Controller {
         let published: PublishedMap = core.publishedMap
         self.core = core
         self.published = published
-        standby = StandbyController(host: nil, settings: settings, watching: executor, logger: logger) {
+        standby = StandbyController(hostNodeName: nil, settings: settings, watching: executor, logger: logger) {
             var status = SystemStatus()
             status.map = published.value
             return status
@@ -265,12 +265,14 @@ public actor Controller {
 
     package func partitions() -> PartitionsDocument { core.partitions() }
 
+    /// Where the key is stored, as `kv map KEY` shows it.
     package func map(key text: String) throws(ControllerError) -> KeyMapDocument {
         try RoutingReport(view: core.view).map(key: text)
     }
 
     package func map() throws(ControllerError) -> MapDocument { try RoutingReport(view: core.view).map() }
 
+    /// The nodes to which requests can be forwarded.
     package func reachableNodes() -> [NodeEndpoint] { core.reachableNodes() }
 
     /// The names of live nodes that may be unable to serve requests, and that clients should therefore avoid if other
@@ -285,6 +287,7 @@ public actor Controller {
         core.events(after: after, limit: limit)
     }
 
+    /// The traffic history of the node `name`, or of the whole cluster if `name` is `nil`.
     package func history(_ range: HistoryDocument.Range, of name: String?) throws(ControllerError) -> HistoryDocument {
         try core.history(range, of: name)
     }

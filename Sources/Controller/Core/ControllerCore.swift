@@ -224,7 +224,7 @@ package final class ControllerCore {
     package func checkJoin(_ name: String, ticket: JoinTicket?, kind: InvitationKind = .new) throws(ControllerError)
         -> JoinDocument
     {
-        try monitor.invitations.check(name, ticket: ticket, kind: kind)
+        try monitor.invitations.checkJoin(name, ticket: ticket, kind: kind)
     }
 
     package func invite(_ name: String, seconds: Int, kind: InvitationKind = .new) throws(ControllerError)
@@ -269,14 +269,16 @@ package final class ControllerCore {
     func note(hostNotes notes: [String]) { hostProblems.notes = notes }
     func note(diskIsFull isFull: Bool) { hostProblems.record(diskIsFull: isFull, events: store.events) }
 
-    func note(_ standbyContext: StandbyContext) {
+    /// Records what the standby's host knows about the cluster, including which nodes are running.
+    func setStandbyContext(_ standbyContext: StandbyContext) {
         monitor.standbyContext = standbyContext
         monitor.setKnownRunningNodes(standbyContext.runningNodes)
     }
 
-    func note(controlPort port: ControlPortMonitor, of node: NodeInfo) {
+    func recordControlPortStatus(from port: ControlPortMonitor, of node: NodeInfo) {
         monitor.setKnownRunningNodes(port.exemptPeers)
-        hostProblems.record(unreachable: node, from: port.blockedPeers.map(view.name), events: store.events)
+        hostProblems.record(
+            controlPortOf: node, unreachableFrom: port.blockedPeers.map(view.name), events: store.events)
     }
 
     /// Starts a recovery. Keep delivering heartbeats, and call `pollRecovery` until it returns a result or throws.
@@ -309,11 +311,11 @@ package final class ControllerCore {
         let assessment = Assessment(view, plannedChanges)
         let (nodes, partitions) = (nodesReport.nodes(), partitions(assessment))
         let report = HealthReport(
-            view: view, wallMilliseconds: clock.wall(), changes: plannedChanges, assessment: assessment,
+            view: view, wallMilliseconds: clock.wall(), plannedChanges: plannedChanges, assessment: assessment,
             admission: gatekeeper.admission,
             bootstrap: gatekeeper.bootstrap, foreignProcesses: gatekeeper.foreignProcesses,
             recovery: gatekeeper.recovery,
-            alarm: massFailures.alarm, shortage: scheduler.shortage,
+            massFailureAlarm: massFailures.alarm, spaceShortage: scheduler.spaceShortage,
             clockMonitor: monitor.clockMonitor, hostProblems: hostProblems,
             storageFailure: store.saveFailure,
             otherNotes: RestoreReport.notes(store.events.eventLog.events, wall: clock.wall())
@@ -327,9 +329,10 @@ package final class ControllerCore {
     }
 
     package func events(after: UInt64? = nil, limit: Int = 100) -> EventsDocument {
-        EventsDocument(events: store.events.eventLog.page(after: after, limit: min(limit, EventLog.capacity)))
+        EventsDocument(events: store.events.eventLog.listEvents(after: after, limit: min(limit, EventLog.capacity)))
     }
 
+    /// The reason why the node's data must not be erased now; `nil` if there is none.
     package func obstacle(toWiping name: String) -> String? {
         Dispensability.objection(toWiping: name, view, health: health(), rejections: gatekeeper.admission.rejections)
             ?? SystemReport(view: view).objection(toLosing: name)
@@ -366,7 +369,7 @@ package final class ControllerCore {
     }
 
     func reachableNodes() -> [NodeEndpoint] {
-        guard !isRetired else { return view.orderedMembers.map { NodeEndpoint(name: $0.name, address: $0.address) } }
+        guard !isRetired else { return view.orderedNodes.map { NodeEndpoint(name: $0.name, address: $0.address) } }
         return RoutingReport(view: view).reachableNodes() + gatekeeper.recovery.servingForeignNodes(view)
     }
 

@@ -29,7 +29,8 @@ struct ControllerForwarder: Sendable {
         if let response = try await respondToProbe(request, localEndpoint) { return response }
         let mark: ForwardingMark? = ForwardingMark(request)
         let deadline =
-            ContinuousClock.now + (service.expectsController ? ControllerDirectory.takeoverTimeout : Self.statusTimeout)
+            ContinuousClock.now
+            + (service.expectsController ? ControllerAddressBook.takeoverTimeout : Self.statusTimeout)
         while true {
             let location = await service.location()
             if location == .here {
@@ -39,7 +40,8 @@ struct ControllerForwarder: Sendable {
                     // This process is no longer the controller and changed nothing, so try the next controller.
                 }
             }
-            if case .relay(let origin) = mark, case .at = location, request.method == .get, service.expectsController,
+            if case .relayRequested(let origin) = mark, case .at = location, request.method == .get,
+                service.expectsController,
                 let response = try await forward(request, to: location, .relayed(origin), until: deadline)
             {
                 return response
@@ -50,7 +52,7 @@ struct ControllerForwarder: Sendable {
                 return response
             }
             guard service.expectsController, ContinuousClock.now < deadline else {
-                if let response = try await relay(request, from: location) { return response }
+                if let response = try await relayThroughPeers(request, skipping: location) { return response }
                 // Respond from this node's own view. A local stream must close as soon as there is a controller address
                 // to try, so the stream lasts only while the location is `.unknown`.
                 return closingStream(try await localEndpoint(request), onLeaving: .unknown)
@@ -120,13 +122,15 @@ struct ControllerForwarder: Sendable {
 
     /// Asks a few peers in turn to forward a read to the controller, and returns the first response from a controller.
     /// Skips the peer at `location`.
-    private func relay(_ request: RequestContext, from location: ControllerLocation) async throws -> Response? {
+    private func relayThroughPeers(_ request: RequestContext, skipping location: ControllerLocation) async throws
+        -> Response?
+    {
         // A request for a recovery plan is not relayed: the plan would treat this node as failed, and concurrent plans
         // block each other.
-        guard request.method == .get, request.path != "/recover", let (origin, peers) = service.relays else {
+        guard request.method == .get, request.path != "/recover", let (origin, peers) = service.relayCandidates else {
             return nil
         }
-        let call: NodeCall = try await makeCall(request, location, .relay(origin))
+        let call: NodeCall = try await makeCall(request, location, .relayRequested(origin))
         let deadline = ContinuousClock.now + Self.statusTimeout
         let addresses: [String] = peers.map(\.address).filter { location != .at($0) }.shuffled()
         for address in addresses.prefix(Self.maximumRelays) where ContinuousClock.now < deadline {

@@ -66,7 +66,7 @@ public struct ControllerHTTPServer: Service {
             eventLoopGroup: eventLoopGroup, logger: logger,
             clusterID: { [service] in await service.clusterID() },
             certificateGate: CertificateGate(
-                members: { [service] in await service.members() }, exemption: NonMemberAccess.exemption),
+                clusterNodes: { [service] in await service.members() }, exemption: UnjoinedNodeAccess.exemption),
             deliverAudit: { [service] in await service.record($0) }, onBound: onBound)
         do {
             try await withGracefulShutdownHandler {

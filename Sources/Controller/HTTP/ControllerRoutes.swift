@@ -11,7 +11,7 @@ extension Routes {
     /// forwarded to the active controller if it runs in another process.
     init(_ service: any ControllerService, _ proxy: RequestProxy, _ streams: StateStreams) {
         let operatorAccess = RequiredAccess.read(otherMethods: .admin)
-        func forwardedRoute(
+        func routeToNodes(
             _ path: StaticString, _ policy: ForwardingPolicy, label: String = "forwarded",
             access: RequiredAccess = .read(otherMethods: .write), inputs: RouteInputs.Table = [.get: []]
         ) -> Route {
@@ -20,16 +20,16 @@ extension Routes {
         let (cluster, nodes) = (ClusterEndpoints(service: service), NodeEndpoints(service: service))
         let forwarder = ControllerForwarder(service: service, proxy: proxy)
         let routes: [Route] = [
-            forwardedRoute("/kv/*", .standard, inputs: RouteInputs.keyRoute),
-            forwardedRoute("/keys", .standard, inputs: RouteInputs.keysRoute),
-            forwardedRoute("/count", .scan), forwardedRoute("/ttl/*", .standard, inputs: RouteInputs.ttlRoute),
-            forwardedRoute("/replicas", .standard), forwardedRoute("/session", .standard, inputs: [.post: .body]),
-            forwardedRoute("/backup", .standard), forwardedRoute("/backup/page", .standard),
-            forwardedRoute("/backup/report", .standard, access: .read(otherMethods: .read), inputs: [.post: []]),
-            forwardedRoute("/restore/floor", .standard, inputs: [.post: []]),
+            routeToNodes("/kv/*", .standard, inputs: RouteInputs.singleKeyRoute),
+            routeToNodes("/keys", .standard, inputs: RouteInputs.keyRangeRoute),
+            routeToNodes("/count", .scan), routeToNodes("/ttl/*", .standard, inputs: RouteInputs.ttlRoute),
+            routeToNodes("/replicas", .standard), routeToNodes("/session", .standard, inputs: [.post: .body]),
+            routeToNodes("/backup", .standard), routeToNodes("/backup/page", .standard),
+            routeToNodes("/backup/report", .standard, access: .read(otherMethods: .read), inputs: [.post: []]),
+            routeToNodes("/restore/floor", .standard, inputs: [.post: []]),
             // Nodes check the permissions for each operation.
-            forwardedRoute("/batch", .batch, access: .read(otherMethods: .read), inputs: [.post: .body]),
-            forwardedRoute("/txn", .transaction, access: .read(otherMethods: .read), inputs: [.post: .body]),
+            routeToNodes("/batch", .batch, access: .read(otherMethods: .read), inputs: [.post: .body]),
+            routeToNodes("/txn", .transaction, access: .read(otherMethods: .read), inputs: [.post: .body]),
             Route(
                 "/internal/heartbeat", label: "heartbeat", access: .clusterProcess, inputs: [.post: .body],
                 respond: nodes.respondToHeartbeat),
@@ -76,7 +76,7 @@ extension Routes {
             // Planning a recovery blocks other recoveries, so GET needs the same permission as POST.
             Route("/recover", label: "state", access: .admin, inputs: [.get: [], .post: []], respond: cluster.recover),
             Route("/history", label: "state", access: operatorAccess, respond: cluster.history),
-            forwardedRoute("/watch", .stream, label: "streams", inputs: [.get: .lastEventID]),
+            routeToNodes("/watch", .stream, label: "streams", inputs: [.get: .lastEventID]),
             forwarder.forwarding(
                 Route(
                     "/events", label: "streams", access: operatorAccess, inputs: [.get: .lastEventID],

@@ -13,7 +13,7 @@ package protocol ControllerService: Sendable {
     /// The standby, which reports the cluster's status while the controller in this process is blocked.
     var standby: StandbyController? { get }
     /// This node's name, and the control ports of peers that may be able to reach the controller when this node cannot.
-    var relays: (origin: String, peers: [NodeEndpoint])? { get }
+    var relayCandidates: (origin: String, peers: [NodeEndpoint])? { get }
     /// Why the node that runs this service cannot serve requests; `nil` if it can, or if this is a separate controller.
     func readinessObstacle() async -> String?
     /// Why a rolling restart must not proceed from the node that runs this service to the next node; `nil` if it may.
@@ -23,7 +23,7 @@ package protocol ControllerService: Sendable {
     func bootstrap() async throws -> BootstrapProgress
     /// Lets this node, while it has no map, trust the node `name` and join that node's cluster (`kv bootstrap --from`).
     /// Returns `false` if the previous call named the same node.
-    func rejoin(through name: String) throws -> Bool
+    func allowRejoin(through name: String) throws -> Bool
 
     /// The cluster ID in decimal; `nil` before the first map. Any request may need it, so it must be cheap.
     func clusterID() async -> String?
@@ -96,11 +96,11 @@ package protocol ControllerService: Sendable {
 extension ControllerService {
     package var expectsController: Bool { false }
     package var standby: StandbyController? { nil }
-    package var relays: (origin: String, peers: [NodeEndpoint])? { nil }
+    package var relayCandidates: (origin: String, peers: [NodeEndpoint])? { nil }
     package func readinessObstacle() async -> String? { nil }
     package var rolloutObstacle: String? { nil }
 
-    package func rejoin(through name: String) throws -> Bool {
+    package func allowRejoin(through name: String) throws -> Bool {
         throw ControllerError(.conflict, "A separate controller learns an existing cluster with kv recover.")
     }
 
@@ -110,7 +110,7 @@ extension ControllerService {
     {
         guard let standby else { return try await read(self) }
         if let value = try await standby.callUnlessStalled({ try await read(self) }) { return value }
-        guard let standbyController = await standby.controller() else { throw ControllerError.blocked }
+        guard let standbyController = await standby.readOnlyController() else { throw ControllerError.blocked }
         return try await read(standbyController)
     }
 }

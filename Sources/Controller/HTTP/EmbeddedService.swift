@@ -9,7 +9,7 @@ package struct EmbeddedService: ControllerService {
     private static let noControllerMessage = "No controller is active. \(Advice.statusHint)."
 
     private let controller: EmbeddedController
-    private let directory: ControllerDirectory
+    private let addressBook: ControllerAddressBook
     private let settings: ControllerSettings
     private let localNode: NodeEndpoint
     private let applyRevocations: @Sendable (TokenLedger, _ isVerified: Bool) -> Void
@@ -23,7 +23,7 @@ package struct EmbeddedService: ControllerService {
     /// - Parameter applyRevocations: receives the token ledgers of nodes that find no controller.
     /// - Parameter hostNotes: returns the health notes about this node's machine; see `Heartbeat.notes`.
     package init(
-        _ controller: EmbeddedController, directory: ControllerDirectory, settings: ControllerSettings,
+        _ controller: EmbeddedController, addressBook: ControllerAddressBook, settings: ControllerSettings,
         localNode: NodeEndpoint,
         applyRevocations: @escaping @Sendable (TokenLedger, _ isVerified: Bool) -> Void,
         readinessObstacle: @escaping @Sendable () async -> String?, rolloutObstacle: @escaping @Sendable () -> String?,
@@ -35,19 +35,19 @@ package struct EmbeddedService: ControllerService {
         nodeReadinessObstacle = readinessObstacle
         nodeRolloutObstacle = rolloutObstacle
         self.controller = controller
-        self.directory = directory
+        self.addressBook = addressBook
         self.settings = settings
         self.localNode = localNode
     }
 
-    package var expectsController: Bool { directory.expectsController }
+    package var expectsController: Bool { addressBook.expectsController }
 
     package var standby: StandbyController? { controller.standby }
 
     /// This node's name (`origin`), and the control addresses of the connected peers, which may be able to relay a
     /// request to the controller.
-    package var relays: (origin: String, peers: [NodeEndpoint])? {
-        let status: SystemStatus = directory.status
+    package var relayCandidates: (origin: String, peers: [NodeEndpoint])? {
+        let status: SystemStatus = addressBook.status
         let connectedPeers: [NodeInfo] = (status.map?.nodes ?? []).filter { status.connectedPeers.contains($0.id) }
         return (
             localNode.name,
@@ -58,25 +58,25 @@ package struct EmbeddedService: ControllerService {
     package func readinessObstacle() async -> String? { await nodeReadinessObstacle() }
     package var rolloutObstacle: String? { nodeRolloutObstacle() }
     package func bootstrap() async throws -> BootstrapProgress { try await controller.bootstrap() }
-    package func rejoin(through name: String) -> Bool { directory.trust(name) }
+    package func allowRejoin(through name: String) -> Bool { addressBook.trust(name) }
 
-    package func clusterID() -> String? { directory.status.map.map { String($0.cluster) } }
+    package func clusterID() -> String? { addressBook.status.map.map { String($0.cluster) } }
 
-    package func members() -> [NodeInfo] { directory.status.map?.nodes ?? [] }
+    package func members() -> [NodeInfo] { addressBook.status.map?.nodes ?? [] }
     package func record(_ record: AuditRecord) async -> Bool {
         await controller.activeController()?.record(record) ?? false
     }
 
     package func location() async -> ControllerLocation {
         if controller.isActive { return .here }
-        guard let address = directory.currentAddress, address != directory.localAddress else { return .unknown }
+        guard let address = addressBook.currentAddress, address != addressBook.localAddress else { return .unknown }
         return .at(address)
     }
 
     /// This node, followed by its connected peers. The peers are marked `isUnreliable`, so that key operations go to
     /// this node first. Key operations never wait for the controller.
     package func reachableNodes() -> [NodeEndpoint] {
-        let status = directory.status
+        let status = addressBook.status
         let peers = (status.map?.nodes ?? []).filter {
             $0.name != localNode.name && status.connectedPeers.contains($0.id)
         }
@@ -98,7 +98,7 @@ package struct EmbeddedService: ControllerService {
 
     private func activeOrStandby() async -> Controller? {
         if let active = await alreadyActiveController() { return active }
-        return await controller.standby.controller()
+        return await controller.standby.readOnlyController()
     }
 
     private func requireActiveOrStandby() async throws -> Controller {
@@ -112,8 +112,8 @@ package struct EmbeddedService: ControllerService {
 
     package func snapshot() async -> StateDocument {
         let active = await alreadyActiveController()
-        guard let source = active == nil ? await controller.standby.controller() : active else {
-            return emptyState(await controller.foundingStatus(memberAddress: directory.addressOfNodeWithMap))
+        guard let source = active == nil ? await controller.standby.readOnlyController() : active else {
+            return emptyState(await controller.foundingStatus(memberAddress: addressBook.addressOfNodeWithMap))
         }
         var state = await source.snapshot()
         if active != nil { state.health.active = localNode.name }
@@ -122,7 +122,7 @@ package struct EmbeddedService: ControllerService {
 
     /// The state to report while the node has no cluster map yet, or the cluster's separate controller is down.
     private func emptyState(_ founding: FoundingStatus) -> StateDocument {
-        let (map, claimants): (ClusterMap?, [String]) = (directory.status.map, directory.claimants)
+        let (map, claimants): (ClusterMap?, [String]) = (addressBook.status.map, addressBook.claimants)
         let awaitedNames: String =
             founding.awaitedNodes.isEmpty ? "all configured nodes" : founding.awaitedNodes.joined(separator: ", ")
         let cause: String =
@@ -141,7 +141,7 @@ package struct EmbeddedService: ControllerService {
             alarm: nil, storable: false, recoveryNeeded: false)
         (health.reasonCodes, health.reasonNodes) = ([.noController], [nil])
         health.clusterID = map.map { String($0.cluster) }
-        if map == nil, let address = directory.localAddress {
+        if map == nil, let address = addressBook.localAddress {
             health.advice = claimants.map { Advice.trustMemberStep($0, at: address, settings) } + founding.advice
         }
         return StateDocument(
@@ -229,17 +229,19 @@ package struct EmbeddedService: ControllerService {
     package func recover(_ request: RecoveryRequest) async throws -> RecoveryDocument {
         // Reject the request if the cluster has a separate controller. A recovery here would switch the cluster to an
         // embedded controller, although the separate one may merely be down.
-        guard !directory.usesSeparateController else { throw ControllerError(.notActive, Self.noControllerMessage) }
+        guard !addressBook.usesSeparateController else { throw ControllerError(.notActive, Self.noControllerMessage) }
         let document: RecoveryDocument = try await controller.recover(request)
         // If this node was wiped, it must be able to join the cluster that it has just recovered. Otherwise it could
         // later create a second cluster.
-        if document.done, directory.status.map == nil, let name = request.included.first { _ = directory.trust(name) }
+        if document.done, addressBook.status.map == nil, let name = request.included.first {
+            _ = addressBook.trust(name)
+        }
         return document
     }
 
     package func heartbeat(_ heartbeat: Heartbeat) async throws -> HeartbeatReply {
-        let standing: Standing = directory.standing(of: heartbeat)
-        if directory.recordSender(of: heartbeat, as: standing) {
+        let standing: Standing = addressBook.standing(of: heartbeat)
+        if addressBook.recordSender(of: heartbeat, as: standing) {
             logger.warning(
                 "an unverified node reports an existing cluster; if it is a member, run `kv bootstrap --from NAME` against this node's control port",
                 metadata: ["name": "\(heartbeat.name)"])
@@ -247,7 +249,7 @@ package struct EmbeddedService: ControllerService {
         // Apply the sender's token revocations. Otherwise, if this node was wiped or restored, it would let a revoked
         // admin token run a recovery.
         if let ledger = heartbeat.tokens?.ledger {
-            let status = directory.status
+            let status = addressBook.status
             let isMember: Bool = standing.permits(.participate) && heartbeat.cluster == status.map?.cluster
             if status.leader == nil, isMember || status.map == nil { applyRevocations(ledger, isMember) }
         }

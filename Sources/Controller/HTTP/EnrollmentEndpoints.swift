@@ -27,7 +27,7 @@ struct EnrollmentEndpoints {
             guard AccessToken.isValidName(name) else {
                 throw Problem.badRequest("bad_parameter", "from must be a node's name")
             }
-            let isNew: Bool = try service.rejoin(through: name)
+            let isNew: Bool = try service.allowRejoin(through: name)
             request.audit?.isRepetition = !isNew
             let waiting: String = "Waiting for a heartbeat from \(name), which must be running the controller."
             return try JSON.response(BootstrapDocument(waiting: waiting), status: .accepted)
@@ -96,7 +96,7 @@ struct EnrollmentEndpoints {
     /// limited, because the response must arrive within the client's timeout even if a node is down.
     /// - Parameter name: the name of a token that the change has revoked, although another token may still have that
     ///   name.
-    private func respond(_ change: TokensDocument, isReplacing name: String? = nil, to request: RequestContext)
+    private func respond(_ change: TokensDocument, revokedName name: String? = nil, to request: RequestContext)
         async throws -> Response
     {
         var document: TokensDocument = change
@@ -143,7 +143,7 @@ struct EnrollmentEndpoints {
         guard try await service.tokens().tokens.contains(where: { $0.name == name && $0.id == id }) else {
             throw ControllerError(.conflict, "No token named \(name) has this ID. Run kv security list to see the IDs")
         }
-        return try await respond(service.restoreTokens(TokenLedger(revoked: [id])), isReplacing: name, to: request)
+        return try await respond(service.restoreTokens(TokenLedger(revoked: [id])), revokedName: name, to: request)
     }
 
     private func addToken(_ query: QueryParameters, for request: RequestContext) async throws -> Response {
@@ -159,7 +159,7 @@ struct EnrollmentEndpoints {
         let entry = TokenFile.Entry(secret, name: name, rights: rights, prefix: prefix)
         var document = try await service.replaceToken(name, with: entry.token)
         document.token = secret.text
-        return try await respond(document, isReplacing: name, to: request)
+        return try await respond(document, revokedName: name, to: request)
     }
 
     private func name(in query: QueryParameters) throws -> String {

@@ -7,7 +7,7 @@ enum ForwardingMark: Equatable {
     /// The sending node assumes that the receiver is the controller. If it is not, the receiver responds with 421.
     case direct
     /// The named node cannot reach the controller, and requests that the receiver forward the request once.
-    case relay(String)
+    case relayRequested(String)
     /// Like `direct`, but sent by a peer on behalf of the named node, which cannot reach the controller.
     case relayed(String)
 
@@ -18,7 +18,7 @@ enum ForwardingMark: Equatable {
         guard let field = request.headers.first(where: { $0.name.canonicalName == Self.headerName }) else { return nil }
         let words: [Substring] = field.value.split(separator: " ", maxSplits: 1)
         switch (words.first, words.dropFirst().first) {
-        case ("relay", let origin?): self = .relay(String(origin))
+        case ("relay", let origin?): self = .relayRequested(String(origin))
         case ("relayed", let origin?): self = .relayed(String(origin))
         default: self = .direct
         }
@@ -27,7 +27,7 @@ enum ForwardingMark: Equatable {
     var headerField: (name: String, value: String) {
         switch self {
         case .direct: (Self.headerName, "true")
-        case .relay(let origin): (Self.headerName, "relay \(origin)")
+        case .relayRequested(let origin): (Self.headerName, "relay \(origin)")
         case .relayed(let origin): (Self.headerName, "relayed \(origin)")
         }
     }

@@ -24,6 +24,7 @@ struct NodeCall: Sendable {
     let deadline: NIODeadline
     /// The client that made the request. A streamed response counts toward this client's limit on streams.
     let client: EventStreams.Client
+    /// Whether the response is an unbounded stream, such as a watch.
     let isStream: Bool
     /// A check that returns whether the controller's location has changed since the request was made, as it does when
     /// another node takes over. It is `nil` unless the request is for the controller.
@@ -55,6 +56,7 @@ struct NodeCall: Sendable {
         deadline = .now() + TimeAmount(policy.totalTimeout ?? target.timeout + NodeCall.deadlineMargin)
     }
 
+    /// Returns the HTTP request that sends this call to `node`. `scheme` is `http` or `https`.
     func request(to node: NodeEndpoint, _ scheme: String) -> HTTPClientRequest {
         var request = HTTPClientRequest(url: "\(scheme)://\(node.address)\(uri)")
         request.method = HTTPMethod(rawValue: method.rawValue)
@@ -100,7 +102,8 @@ extension NodeCall {
         hasControllerMoved: @escaping @Sendable () async -> Bool
     ) throws {
         let isRecovery = request.path == "/recover"
-        let streamsEvents = request.path == "/events" && AcceptList(request.headers[.accept]).lists("text/event-stream")
+        let streamsEvents =
+            request.path == "/events" && AcceptList(request.headers[.accept]).explicitlyAccepts("text/event-stream")
         let policy: ForwardingPolicy =
             isRecovery ? .recovery : streamsEvents || request.path == "/stream" ? .stream : .standard
         self.init(request, try ForwardedTarget(request, selectsNode: false), body, policy)

@@ -82,7 +82,7 @@ struct NodeEndpoints {
                 "the heartbeat is for \"\(heartbeat.name)\", but the certificate belongs to \"\(request.grant.name)\"; use the node's own certificate"
             )
         }
-        heartbeat.certificateStart = request.certificateStart
+        heartbeat.certificateStart = request.certificateValidFrom
         do {
             if let standby = service.standby, standby.isControllerStalled {
                 await standby.recordHeartbeat(heartbeat)

@@ -49,7 +49,7 @@ final class RequestProxy: Sendable {
         if !call.isRead, call.hasGets, !request.responseLease.hasSpace() { throw Problem.responseMemoryExhausted }
         let response = try await dispatch(call, nodes)
         request.audit?.isForwarded = true
-        if call.isRead { try request.responseLease.require(response.body.contentLength ?? 0) }
+        if call.isRead { try request.responseLease.requireTotal(response.body.contentLength ?? 0) }
         return response
     }
 
@@ -68,10 +68,10 @@ final class RequestProxy: Sendable {
     private func candidates(_ name: String?, isStream: Bool) async throws -> [NodeEndpoint] {
         // Key requests must keep working while a controller that runs as a separate process is blocked on its disk. The
         // list of nodes then comes from the standby, which reports the cluster's status in the controller's place.
-        // `relays` is `nil` only for a separate controller.
+        // `relayCandidates` is `nil` only for a separate controller.
         let isBlocked: Bool = service.standby?.isControllerStalled == true
         let standbyController: Controller? =
-            isBlocked && service.relays == nil ? await service.standby?.controller() : nil
+            isBlocked && service.relayCandidates == nil ? await service.standby?.readOnlyController() : nil
         let source: any ControllerService = standbyController ?? service
         let nodes = await source.reachableNodes()
         if let name {
@@ -113,9 +113,9 @@ final class RequestProxy: Sendable {
         try await withTaskGroup(of: Event.self) { group -> Result<Response, any Error> in
             defer { group.cancelAll() }
             var progress = Progress(remainingNodes: nodes[...])
-            var triesNextNode = true
+            var shouldTryNextNode = true
             while true {
-                if triesNextNode, let node = progress.remainingNodes.popFirst() {
+                if shouldTryNextNode, let node = progress.remainingNodes.popFirst() {
                     progress.inFlight.append(node)
                     group.addTask { await self.send(call, to: node) }
                     group.addTask {
@@ -126,7 +126,7 @@ final class RequestProxy: Sendable {
                 }
                 guard !progress.inFlight.isEmpty, let event = await group.next() else { break }
                 do {
-                    if let response = try handle(event, call, &progress, triesNextNode: &triesNextNode) {
+                    if let response = try handle(event, call, &progress, shouldTryNextNode: &shouldTryNextNode) {
                         return .success(response)
                     }
                 } catch {
@@ -149,9 +149,9 @@ final class RequestProxy: Sendable {
     /// - Returns: the response for the client, once there is one.
     /// - Throws: the reason why there will be no response.
     private func handle(
-        _ event: Event, _ call: NodeCall, _ progress: inout Progress, triesNextNode: inout Bool
+        _ event: Event, _ call: NodeCall, _ progress: inout Progress, shouldTryNextNode: inout Bool
     ) throws -> Response? {
-        triesNextNode = false
+        shouldTryNextNode = false
         switch event {
         case .responded(let node, let response):
             slowNodes.remove(node)
@@ -160,18 +160,18 @@ final class RequestProxy: Sendable {
                 return response.response
             }
             progress.rejection = response.response
-            triesNextNode = true
+            shouldTryNextNode = true
         case .hedgeDelayElapsed(let node):
             guard progress.inFlight.contains(node) else { break }
             slowNodes.add(node)
-            triesNextNode = call.isRead && progress.inFlight.count < RequestProxy.maximumInFlight
+            shouldTryNextNode = call.isRead && progress.inFlight.count < RequestProxy.maximumInFlight
         case .failed(let node, let error):
             progress.inFlight.removeAll { $0 == node }
             // A `Problem` comes from a limit of the controller, not from the node.
             if let problem = error as? Problem { throw problem }
             switch CallFailure(error) {
-            case .notSent: triesNextNode = true
-            case .connectionFailed where call.isRead: triesNextNode = true
+            case .notSent: shouldTryNextNode = true
+            case .connectionFailed where call.isRead: shouldTryNextNode = true
             case .timedOut where call.isRead: progress.hasTimedOut = true
             case .connectionFailed, .timedOut:
                 throw Problem(

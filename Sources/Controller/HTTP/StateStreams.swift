@@ -102,7 +102,7 @@ final class StateStreams: Sendable {
         guard await service.location() == .here else {
             throw ControllerError(.notActive, "Events are unavailable because no controller is active. Run kv status.")
         }
-        guard AcceptList(request.headers[.accept]).lists("text/event-stream") else {
+        guard AcceptList(request.headers[.accept]).explicitlyAccepts("text/event-stream") else {
             return try JSON.response(await service.events(after: startEventID(request, after), limit: limit ?? 100))
         }
         guard limit == nil else {

@@ -33,8 +33,8 @@ private struct Rebalancer {
     private var ledPartitions: [[Int]]
     /// For each node, the partitions in which it is a follower, in ascending order.
     private var followedPartitions: [[Int]]
-    /// `isBlocked[a][b]` is true if no replica can move from node `a` to node `b`, according to an earlier search.
-    private var isBlocked: [[Bool]]
+    /// `isMoveBlocked[a][b]` is true if no replica can move from node `a` to node `b`, according to an earlier search.
+    private var isMoveBlocked: [[Bool]]
 
     init(_ memberSets: [[NodeID]], indexedNodes: IndexedNodes, replicas: Int) {
         self.memberSets = memberSets
@@ -48,7 +48,7 @@ private struct Rebalancer {
         memberIndexes = memberSets.map { $0.compactMap(indexedNodes.index) }
         ledPartitions = Array(repeating: [], count: indexedNodes.nodes.count)
         followedPartitions = ledPartitions
-        isBlocked = Array(
+        isMoveBlocked = Array(
             repeating: Array(repeating: false, count: indexedNodes.nodes.count), count: indexedNodes.nodes.count)
         for partition in memberSets.indices {
             for node in memberIndexes[partition] { adjustCounts(partition, on: node, by: 1) }
@@ -81,12 +81,12 @@ private struct Rebalancer {
     }
 
     private mutating func replace(_ old: Int, by new: Int, in partition: Int) {
-        guard let slot = memberSets[partition].firstIndex(of: indexedNodes.nodes[old].id) else { return }
+        guard let position = memberSets[partition].firstIndex(of: indexedNodes.nodes[old].id) else { return }
         let id = indexedNodes.nodes[new].id
-        updateMembers(partition) { $0[slot] = id }
+        updateMembers(partition) { $0[position] = id }
         for member in memberIndexes[partition] {
-            for other in indexedNodes.nodes.indices where isBlocked[member][other] {
-                if mayMove(partition, from: member, to: other) { isBlocked[member][other] = false }
+            for other in indexedNodes.nodes.indices where isMoveBlocked[member][other] {
+                if mayMove(partition, from: member, to: other) { isMoveBlocked[member][other] = false }
             }
         }
     }
@@ -94,7 +94,7 @@ private struct Rebalancer {
     /// Whether the partition's replica can move from node `old` to node `new` without reducing its spread over zones.
     private func mayMove(_ partition: Int, from old: Int, to new: Int) -> Bool {
         let members = memberIndexes[partition]
-        return !members.contains(new) && !indexedNodes.isExcluded(new, by: members, without: old)
+        return !members.contains(new) && !indexedNodes.violatesIsolation(new, joining: members, without: old)
             && indexedNodes.zones.overlap(of: new, with: members, without: old)
                 <= indexedNodes.zones.overlap(of: old, with: members, without: old)
     }
@@ -145,10 +145,10 @@ private struct Rebalancer {
             1 + 2 * replicaCounts[$0]
         }
         for old in donors {
-            for new in receivers where !isBlocked[old][new] {
+            for new in receivers where !isMoveBlocked[old][new] {
                 guard indexedNodes.improvesBalance(replicaCounts, from: old, to: new) else { break }
                 if let partition = partitionToMove(from: old, to: new) { return (partition, old, new) }
-                isBlocked[old][new] = true
+                isMoveBlocked[old][new] = true
             }
         }
         return nil
@@ -170,8 +170,8 @@ private struct Rebalancer {
             // two ends change.
             for (_, partition, to) in path {
                 let id = indexedNodes.nodes[to].id
-                guard let slot = memberSets[partition].firstIndex(of: id) else { continue }
-                updateMembers(partition) { $0.swapAt(0, slot) }
+                guard let position = memberSets[partition].firstIndex(of: id) else { continue }
+                updateMembers(partition) { $0.swapAt(0, position) }
             }
         }
     }
@@ -181,11 +181,12 @@ private struct Rebalancer {
 
     /// Finds a chain of leadership transfers that improves the balance of leaders; `nil` if there is none.
     private func nextLeaderPath() -> [Hop]? {
-        let keepers = indexedNodes.nodes.indices.filter {
+        let replicaHolders = indexedNodes.nodes.indices.filter {
             indexedNodes.nodes[$0].keepsReplicas && replicaCounts[$0] > 0
         }
-        for from in indexedNodes.sortedByLoad(keepers, by: { 1 - 2 * leaderCounts[$0] }) {
-            guard keepers.contains(where: { indexedNodes.improvesBalance(leaderCounts, from: from, to: $0) }) else {
+        for from in indexedNodes.sortedByLoad(replicaHolders, by: { 1 - 2 * leaderCounts[$0] }) {
+            guard replicaHolders.contains(where: { indexedNodes.improvesBalance(leaderCounts, from: from, to: $0) })
+            else {
                 return nil
             }
             if let path = shortestPath(from: from) { return path }

@@ -16,7 +16,7 @@ public enum Assignment {
             var chosen: [Int] = []
             var candidates = (0..<nodes.count).map { (first + $0) % nodes.count }
             while chosen.count < replicas {
-                candidates.removeAll { indexedNodes.isExcluded($0, by: chosen) }
+                candidates.removeAll { indexedNodes.violatesIsolation($0, joining: chosen) }
                 let overlaps = candidates.map { indexedNodes.zones.overlap(of: $0, with: chosen) }
                 guard let best = overlaps.indices.min(by: { overlaps[$0] < overlaps[$1] }) else { break }
                 chosen.append(candidates.remove(at: best))
@@ -105,22 +105,22 @@ public enum Assignment {
     private static func promoteLeastLoadedMember(
         _ members: inout [NodeID], indexedNodes: IndexedNodes, leaderCounts: inout [Int]
     ) {
-        let order = members.indices.compactMap { index in
-            indexedNodes.index(of: members[index]).map { (index: index, position: $0) }
+        let candidates = members.indices.compactMap { index in
+            indexedNodes.index(of: members[index]).map { (index: index, nodeIndex: $0) }
         }
-        let least = order.min { left, right in
-            let (leftLoad, rightLoad) = (2 * leaderCounts[left.position] + 1, 2 * leaderCounts[right.position] + 1)
-            if indexedNodes.isLighterLoad(leftLoad, of: left.position, than: rightLoad, of: right.position) {
+        let least = candidates.min { left, right in
+            let (leftLoad, rightLoad) = (2 * leaderCounts[left.nodeIndex] + 1, 2 * leaderCounts[right.nodeIndex] + 1)
+            if indexedNodes.isLighterLoad(leftLoad, of: left.nodeIndex, than: rightLoad, of: right.nodeIndex) {
                 return true
             }
-            if indexedNodes.isLighterLoad(rightLoad, of: right.position, than: leftLoad, of: left.position) {
+            if indexedNodes.isLighterLoad(rightLoad, of: right.nodeIndex, than: leftLoad, of: left.nodeIndex) {
                 return false
             }
             return left.index < right.index
         }
         guard let best = least else { return }
         members.insert(members.remove(at: best.index), at: 0)
-        leaderCounts[best.position] += 1
+        leaderCounts[best.nodeIndex] += 1
     }
 
     /// The member to drop from a set that is too large: a follower on the most loaded node, if possible one that shares

@@ -93,14 +93,14 @@ package struct ClusterHealth: Sendable {
         let allMembers: [NodeID] = membership.everyone
         let leader: MovePlanner.LeaderStatus? = leaders.indices.contains(index) ? leaders[index] : nil
         let working: [NodeID] = allMembers.filter { isIntact($0, in: index) && nodes[$0]?.isStopping == false }
-        let isCurrent: Bool = leader?.epoch == membership.epoch
-        let isSynced: Bool = isCurrent && leader?.isSynced == true
+        let isReportCurrent: Bool = leader?.epoch == membership.epoch
+        let isSynced: Bool = isReportCurrent && leader?.isSynced == true
         var result = Partition(
             hasQuorum: true, servesReads: true, servesWrites: true,
             completeReplicaCount: working.count { node in
                 leader?.lagging.contains(node) != true && (isSynced || membership.previous?.contains(node) != false)
             }, lacksReplica: working.count < allMembers.count,
-            isInSync: isCurrent
+            isInSync: isReportCurrent
                 ? isSynced && leader?.lagging.contains(where: membership.members.contains) == false : nil
         )
         guard !allMembers.allSatisfy(isHealthy) else { return result }
@@ -157,7 +157,7 @@ package struct ClusterHealth: Sendable {
     /// How many more failures the partition survives with both reads and writes working. A failure may hit the leader,
     /// and an election needs both quorums. Storing a value also needs a write quorum of disks that are not full.
     package func tolerance(_ index: Int) -> Tolerance {
-        let allMargins: [Margin] = margins(index).flatMap { [$0, excludingFullDisks($0)] }
+        let allMargins: [FailureMargin] = margins(index).flatMap { [$0, excludingFullDisks($0)] }
         return Tolerance(
             nodeFailures: max(0, allMargins.map(\.spareCount).min() ?? 0),
             zoneFailures: zoneLevels.first.map { zones in
@@ -189,7 +189,7 @@ package struct ClusterHealth: Sendable {
     }
 
     /// The reliable voters of a member set, and how many of them may fail.
-    private struct Margin {
+    private struct FailureMargin {
         let voters: [NodeID]
         /// The number of voters that must keep working.
         let requiredCount: Int
@@ -198,14 +198,14 @@ package struct ClusterHealth: Sendable {
         var spareCount: Int { voters.count - requiredCount }
     }
 
-    private func excludingFullDisks(_ margin: Margin) -> Margin {
-        Margin(
+    private func excludingFullDisks(_ margin: FailureMargin) -> FailureMargin {
+        FailureMargin(
             voters: margin.voters.filter { nodes[$0]?.isDiskFull == false }, requiredCount: margin.writeQuorum,
             writeQuorum: margin.writeQuorum)
     }
 
-    /// Returns one `Margin` for each of the partition's member sets, of which there are two during a move.
-    private func margins(_ index: Int) -> [Margin] {
+    /// Returns one `FailureMargin` for each of the partition's member sets, of which there are two during a move.
+    private func margins(_ index: Int) -> [FailureMargin] {
         let membership: Membership = partitions[index]
         let sets: [([NodeID]?, Quorum?)] = [
             (membership.members, membership.quorum), (membership.previous, membership.previousQuorum),
@@ -227,7 +227,7 @@ package struct ClusterHealth: Sendable {
                 }
             }
             let sizes: Quorum = quorum ?? policy.quorum
-            return Margin(
+            return FailureMargin(
                 voters: voters, requiredCount: sizes.both(of: set.count), writeQuorum: min(sizes.write, set.count))
         }
     }

@@ -80,12 +80,12 @@ package struct Dispensability: Sendable {
         switch purpose {
         case .wipe:
             return heldPartitions.lazy.compactMap { obstacle(toWiping: node, in: $0) }.first
-        case .rejoin(let since):
+        case .rejoin(let lossNoticedAt):
             return heldPartitions.first { partition in
-                let witnesses = peers(of: node, in: partition) {
-                    !$0.isRejected && ($0.lastHeartbeatAt ?? since) > since
+                let confirmedPeers = peers(of: node, in: partition) {
+                    !$0.isRejected && ($0.lastHeartbeatAt ?? lossNoticedAt) > lossNoticedAt
                 }
-                return !partitions[partition].isReadQuorum(witnesses, policy: policy)
+                return !partitions[partition].isReadQuorum(confirmedPeers, policy: policy)
             }.map { .noReadQuorum(partition: $0) }
         case .drain:
             let receivers = nodes.filter { id, other in

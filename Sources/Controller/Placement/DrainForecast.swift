@@ -14,7 +14,7 @@ public struct DrainForecast {
     public init(draining node: NodeID, _ input: MovePlanner.Input) {
         var input = input
         input.isHalted = false
-        input.space = input.space.afterMoves(in: input.partitions)
+        input.space = input.space.afterMovesInProgress(in: input.partitions)
         for index in input.nodes.indices where input.nodes[index].id == node { input.nodes[index].isDraining = true }
         for index in input.partitions.indices where input.partitions[index].isJoint {
             input.partitions[index] = input.partitions[index].finishingMove()

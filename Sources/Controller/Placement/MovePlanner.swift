@@ -17,8 +17,8 @@ public struct MovePlanner: Sendable {
         public var isDraining: Bool
         /// See `PlacementNode.weight`.
         public var weight: Int
-        /// See `PlacementNode.isZoneIsolated`.
-        package var isZoneIsolated: Bool = false
+        /// See `PlacementNode.requiresDistinctZone`.
+        package var requiresDistinctZone: Bool = false
 
         public init(
             id: NodeID, zone: String = "", condition: FailureDetector.Condition = .up, isStable: Bool = true,

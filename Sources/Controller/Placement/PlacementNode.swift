@@ -15,7 +15,7 @@ public struct PlacementNode: Hashable, Sendable {
     /// many as weight 100. At least 1.
     public var weight: Int
     /// Whether the node must not share a partition with another node of the same zone (the `isolate_zones` setting).
-    package var isZoneIsolated: Bool = false
+    package var requiresDistinctZone: Bool = false
 
     /// The default weight.
     public static let defaultWeight = 100
@@ -37,7 +37,7 @@ public struct PlacementNode: Hashable, Sendable {
 
     package func withZoneIsolation(_ isIsolated: Bool) -> PlacementNode {
         var node: PlacementNode = self
-        node.isZoneIsolated = isIsolated
+        node.requiresDistinctZone = isIsolated
         return node
     }
 }
@@ -57,7 +57,7 @@ struct IndexedNodes {
     }
 
     /// Whether neither zones nor weights constrain the placement.
-    var isUniform: Bool { zones.areDistinct && nodes.allSatisfy { $0.weight == nodes[0].weight } }
+    var isUniform: Bool { zones.areAllDistinct && nodes.allSatisfy { $0.weight == nodes[0].weight } }
 
     /// The node's index; `nil` if the node is not in the list, which means that it no longer exists.
     func index(of node: NodeID) -> Int? { indexByID[node] }
@@ -92,8 +92,8 @@ struct IndexedNodes {
 
     /// Whether zone isolation forbids adding the node to `members`, because one of them is in the node's zone. The
     /// member `leaving` is ignored.
-    func isExcluded(_ node: Int, by members: [Int], without leaving: Int? = nil) -> Bool {
-        nodes[node].isZoneIsolated && members.contains { $0 != leaving && zones.areSame(node, $0) }
+    func violatesIsolation(_ node: Int, joining members: [Int], without leaving: Int? = nil) -> Bool {
+        nodes[node].requiresDistinctZone && members.contains { $0 != leaving && zones.areInSameZone(node, $0) }
     }
 
     /// Returns the best node for another replica: the node with the least zone overlap with `members`, and among those,
@@ -104,7 +104,7 @@ struct IndexedNodes {
         var best: (node: Int, overlap: Int)?
         for node in nodes.indices
         where nodes[node].acceptsReplicas && !members.contains(node) && !excluded.contains(node) {
-            if isExcluded(node, by: members) { continue }
+            if violatesIsolation(node, joining: members) { continue }
             let overlap = zones.overlap(of: node, with: members)
             if let best {
                 let isLighter = isLighterLoad(

@@ -26,12 +26,12 @@ struct PlannerPass {
         self.maximumMoves = maximumMoves
         self.maximumMovesPerNode = maximumMovesPerNode
         partitions = input.partitions
-        space = input.space.afterMoves(in: input.partitions)
+        space = input.space.afterMovesInProgress(in: input.partitions)
         hasStep = Array(repeating: false, count: input.partitions.count)
         conditions = Dictionary(input.nodes.map { ($0.id, $0.condition) }) { first, _ in first }
         draining = Set(input.nodes.filter(\.isDraining).map(\.id))
         isolation = ZoneIsolation(
-            input.nodes.map { PlacementNode(id: $0.id, zone: $0.zone).withZoneIsolation($0.isZoneIsolated) })
+            input.nodes.map { PlacementNode(id: $0.id, zone: $0.zone).withZoneIsolation($0.requiresDistinctZone) })
         for partition in partitions.indices { countMove(partition, by: 1) }
     }
 
@@ -91,7 +91,7 @@ struct PlannerPass {
                 id: node.id, zone: node.zone, keepsReplicas: node.condition != .lost && !node.isDraining,
                 acceptsReplicas: node.condition == .up && !node.isDraining && (node.isStable || !stableOnly),
                 isLive: node.condition.isLive, weight: node.weight
-            ).withZoneIsolation(node.isZoneIsolated)
+            ).withZoneIsolation(node.requiresDistinctZone)
         }
     }
 
@@ -115,7 +115,7 @@ struct PlannerPass {
                 return addStep(partition, reverted, .revert)
             }
         }
-        if let fullNodes = input.outOfSpaceNodes[partition], let next = membership.withoutAddedMembers(fullNodes),
+        if let fullNodes = input.outOfSpaceNodes[partition], let next = membership.withoutFullAddedMembers(fullNodes),
             hasQuorum(next)
         {
             return addStep(partition, next, next.isJoint ? .retarget : .revert)
@@ -123,10 +123,10 @@ struct PlannerPass {
         if let leader = input.leaders[partition], leader.epoch == membership.epoch, leader.isSynced,
             !isStillCopying(membership, leader, corrupt: rebuild.corruptNodes), rebuild.mayFinish(under: leader)
         {
-            let final = rebuild.membershipAfterMove(replicas: input.policy.replicas) {
+            let nextMembership = rebuild.membershipAfterMove(replicas: input.policy.replicas) {
                 !isLost($0) && !draining.contains($0)
             }
-            if isSafe(final, for: partition) { addStep(partition, final, .finish) }
+            if isSafe(nextMembership, for: partition) { addStep(partition, nextMembership, .finish) }
             return
         }
         guard !input.isHalted else { return }
@@ -161,9 +161,10 @@ struct PlannerPass {
         let membership = partitions[partition]
         let lost = membership.members.filter(isLost)
         let kept = membership.members.filter { !isLost($0) }
-        let returning = previous.filter { isLive($0) && !draining.contains($0) && !kept.contains($0) }
+        let reusableMembers = previous.filter { isLive($0) && !draining.contains($0) && !kept.contains($0) }
         var sets = partitions.map(\.members)
-        let candidates: [NodeID] = returning + lost.dropFirst(returning.count) + lost.prefix(returning.count)
+        let candidates: [NodeID] =
+            reusableMembers + lost.dropFirst(reusableMembers.count) + lost.prefix(reusableMembers.count)
         sets[partition] = isolation.fill(
             kept, to: membership.members.count, from: candidates, existingSets: [membership.members, previous])
         let target = Assignment.repaired(
@@ -269,11 +270,11 @@ struct PlannerPass {
         let lowOnSpace: Set<NodeID> = space.nodesLowOnSpace
         for index in nodes.indices where lowOnSpace.contains(nodes[index].id) { nodes[index].acceptsReplicas = false }
         let targets = Assignment.balanced(sets, nodes: nodes, replicas: input.policy.replicas)
-        var started = movesInProgress
+        var moveCount = movesInProgress
         var waiting = 0
         for partition in partitions.indices where targets[partition] != sets[partition] {
             let current = partitions[partition]
-            guard !current.isJoint, started < maximumMoves,
+            guard !current.isJoint, moveCount < maximumMoves,
                 let next = current.moving(to: targets[partition], quorum: quorum(for: partition)),
                 next.everyone.allSatisfy(isLive), isolation.allows(next.members, after: current),
                 mayStartMove(partition, for: next)
@@ -282,7 +283,7 @@ struct PlannerPass {
                 continue
             }
             addStep(partition, next, .start(.rebalance))
-            started += 1
+            moveCount += 1
         }
         return waiting
     }

@@ -63,7 +63,7 @@ public struct RecoveryPlan: Hashable, Sendable {
         let health: ClusterHealth = Self.health(of: reporters, policy: newestMap.unsizedPolicy)
         // If an earlier recovery dropped one of the reporting nodes, the cluster that continued without that node may
         // since have written to any partition.
-        let isSuperseded: Bool = reporters.contains(where: \.wasDroppedByRecovery)
+        let mayHaveDiverged: Bool = reporters.contains(where: \.wasDroppedByRecovery)
         var droppedNodes: Set<NodeID> = []
         for (index, newestMemberships) in newestByPartition.enumerated() {
             // A quarantined replica does not vote, so it is not evidence that the data exists, and is not required to
@@ -71,7 +71,7 @@ public struct RecoveryPlan: Hashable, Sendable {
             let intactNodes: [NodeID] = reporters.map(\.node.id).filter { health.isIntact($0, in: index) }
             let quorum = newestMemberships.first?.quorum ?? newestMap.unsizedPolicy.quorum
             let survivingData: ClusterHealth.SurvivingData? =
-                isSuperseded ? .uncertain : newestMemberships.map { health.survivingData(of: $0, in: index) }.max()
+                mayHaveDiverged ? .uncertain : newestMemberships.map { health.survivingData(of: $0, in: index) }.max()
             if survivingData == .quorum {
                 partitions.append(
                     Self.membershipWithQuorum(
@@ -92,10 +92,11 @@ public struct RecoveryPlan: Hashable, Sendable {
                 continue
             }
             incompletePartitions.append(index)
-            let hasReplica: Bool = zip(reporters, reportedPartitions).contains { reporter, reportedPartitions in
-                Self.isComplete(reportedPartitions[PartitionID(UInt16(index))], on: reporter.node.id, newestMemberships)
+            let hasFullReplica: Bool = zip(reporters, reportedPartitions).contains { reporter, reportedPartitions in
+                Self.hasHeldAllKeys(
+                    reportedPartitions[PartitionID(UInt16(index))], on: reporter.node.id, newestMemberships)
             }
-            if !hasReplica { lostPartitions.append(index) }
+            if !hasFullReplica { lostPartitions.append(index) }
             droppedNodes.formUnion(newestMemberships.flatMap(\.everyone).filter { !responded.contains($0) })
             let holders = zip(reporters, reportedPartitions).filter { reporter, reportedPartitions in
                 let replica = reportedPartitions[PartitionID(UInt16(index))]
@@ -121,7 +122,9 @@ public struct RecoveryPlan: Hashable, Sendable {
 
     /// Whether the node had all keys of the partition at some time. A replica that is being copied has only some of the
     /// keys.
-    private static func isComplete(_ replica: Holdings.Partition?, on node: NodeID, _ newestMemberships: [Membership])
+    private static func hasHeldAllKeys(
+        _ replica: Holdings.Partition?, on node: NodeID, _ newestMemberships: [Membership]
+    )
         -> Bool
     {
         guard let replica, replica.isQuarantined != true, replica.hasRecords || replica.membership.contains(node) else {

@@ -3,13 +3,15 @@
 /// input.
 package struct ReplicaGaps: Sendable {
     package enum State: Hashable, Sendable {
+        /// The partition has all its replicas, and any difference between them is assumed to be temporary.
         case complete
         /// The replicas differ, and have not yet been observed in sync.
         case unknown
+        /// A replica is down, stopping or corrupt, or has lagged for too long.
         case incomplete
     }
 
-    private struct Gap {
+    private struct Entry {
         var state: State = .unknown
         var laggingSince: Int?
     }
@@ -17,20 +19,20 @@ package struct ReplicaGaps: Sendable {
     /// How long replicas may differ while no move is in progress, in milliseconds. After that, the partition is
     /// incomplete.
     private let toleranceMilliseconds: Int
-    private var gaps: [Gap] = []
+    private var entries: [Entry] = []
 
     package init(toleranceMilliseconds: Int) { self.toleranceMilliseconds = toleranceMilliseconds }
 
     /// Updates the state of every partition. O(partitions).
     package mutating func step(_ partitions: [ClusterHealth.Partition], isMoving: (Int) -> Bool, now: Int) {
-        if gaps.count != partitions.count { gaps = [Gap](repeating: Gap(), count: partitions.count) }
+        if entries.count != partitions.count { entries = [Entry](repeating: Entry(), count: partitions.count) }
         for (index, partition) in partitions.enumerated() {
             let isLagging: Bool = partition.isInSync == false && !isMoving(index)
-            gaps[index].laggingSince = isLagging ? gaps[index].laggingSince ?? now : nil
-            if partition.lacksReplica || now - (gaps[index].laggingSince ?? now) >= toleranceMilliseconds {
-                gaps[index].state = .incomplete
+            entries[index].laggingSince = isLagging ? entries[index].laggingSince ?? now : nil
+            if partition.lacksReplica || now - (entries[index].laggingSince ?? now) >= toleranceMilliseconds {
+                entries[index].state = .incomplete
             } else if partition.isInSync == true {
-                gaps[index].state = .complete
+                entries[index].state = .complete
             }
         }
     }
@@ -41,7 +43,7 @@ package struct ReplicaGaps: Sendable {
     package func state(of index: Int, _ partition: ClusterHealth.Partition, isMoving: Bool) -> State {
         if partition.lacksReplica { return .incomplete }
         if partition.isInSync == true { return .complete }
-        let state: State = gaps.indices.contains(index) ? gaps[index].state : .unknown
+        let state: State = entries.indices.contains(index) ? entries[index].state : .unknown
         return state == .unknown && (isMoving || partition.isInSync == nil) ? .complete : state
     }
 }

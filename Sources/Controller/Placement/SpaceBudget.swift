@@ -16,6 +16,7 @@ package struct SpaceBudget: Hashable, Sendable {
         self.replicaBytes = replicaBytes
     }
 
+    /// Whether the node has space for one replica of the partition.
     package func fits(_ partition: Int, on node: NodeID) -> Bool {
         availableBytes[node].map { replicaBytes[partition] < $0 } ?? true
     }
@@ -33,7 +34,7 @@ package struct SpaceBudget: Hashable, Sendable {
 
     /// The budget that remains after the moves in progress. Each move is charged in full, although part of its data may
     /// be on the disk already.
-    package func afterMoves(in partitions: [Membership]) -> SpaceBudget {
+    package func afterMovesInProgress(in partitions: [Membership]) -> SpaceBudget {
         guard !availableBytes.isEmpty else { return self }
         var remaining: SpaceBudget = self
         for (partition, membership) in partitions.enumerated() {

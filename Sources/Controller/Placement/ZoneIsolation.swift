@@ -3,11 +3,11 @@ package import KVProtocols
 /// Enforces the `isolate_zones` setting: no change adds a replica in a zone that the member set already uses. A set
 /// that already has several replicas in one zone may keep them, because shrinking the set would be worse.
 package struct ZoneIsolation: Sendable {
-    /// The zone of each node that has `isZoneIsolated` set. Other nodes have no entry.
+    /// The zone of each node that has `requiresDistinctZone` set. Other nodes have no entry.
     private let zones: [NodeID: String]
 
     package init(_ nodes: [PlacementNode]) {
-        let isolated: [PlacementNode] = nodes.filter { $0.isZoneIsolated && !$0.zone.isEmpty }
+        let isolated: [PlacementNode] = nodes.filter { $0.requiresDistinctZone && !$0.zone.isEmpty }
         zones = Dictionary(isolated.map { ($0.id, $0.zone) }) { first, _ in first }
     }
 
@@ -16,7 +16,7 @@ package struct ZoneIsolation: Sendable {
         zones.count(where: \.isEmpty) + Set(zones.filter { !$0.isEmpty }).count
     }
 
-    package func hasSharedZone(_ set: [NodeID]) -> Bool { set.contains { membersInZone(of: $0, in: set) > 1 } }
+    package func hasMembersInSameZone(_ set: [NodeID]) -> Bool { set.contains { membersInZone(of: $0, in: set) > 1 } }
 
     /// Whether `set` may be the next member set after the membership `old`.
     package func allows(_ set: [NodeID], after old: Membership) -> Bool {

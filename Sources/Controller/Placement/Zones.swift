@@ -37,9 +37,9 @@ struct Zones {
     }
 
     /// Whether no two nodes share a zone at any level.
-    var areDistinct: Bool { levels[0].elementsEqual(levels[0].indices) }
+    var areAllDistinct: Bool { levels[0].elementsEqual(levels[0].indices) }
 
-    func areSame(_ one: Int, _ other: Int) -> Bool { levels.allSatisfy { $0[one] == $0[other] } }
+    func areInSameZone(_ one: Int, _ other: Int) -> Bool { levels.allSatisfy { $0[one] == $0[other] } }
 
     /// The number of levels at which `node` shares a zone with one of `members`, ignoring the member `leaving`. A
     /// replica is best placed where the overlap is lowest.

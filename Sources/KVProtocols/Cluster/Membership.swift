@@ -165,7 +165,7 @@ extension Membership {
     ///
     /// An ordinary move is reverted. A move that a disaster recovery started cannot be reverted, so it continues with
     /// the remaining members.
-    package func withoutAddedMembers(_ fullNodes: Set<NodeID>) -> Membership? {
+    package func withoutFullAddedMembers(_ fullNodes: Set<NodeID>) -> Membership? {
         guard let previous, let previousQuorum, addedMembers.contains(where: fullNodes.contains) else { return nil }
         guard previousQuorum == .recovery else { return moving(to: previous) }
         let remainingMembers: [NodeID] = members.filter { previous.contains($0) || !fullNodes.contains($0) }

@@ -32,7 +32,7 @@ package struct RangeError: Error, Hashable, CustomStringConvertible {
 private enum Limit {
     /// The maximum length of names, addresses and versions, in bytes.
     static let textBytes: Int = 4_096
-    static let stringCount: Int = 16
+    static let stringsPerList: Int = 16
     static let nodeCount: Int = 1_024
     static let replicaCount: Int = 32
     static let levels: ClosedRange<Int> = ClusterLevel.oldest...1_000
@@ -58,7 +58,9 @@ extension Heartbeat {
         ]
         try RangeError.require(
             "launch, drop_claimants or notes",
-            strings.allSatisfy { $0.count <= Limit.stringCount && $0.allSatisfy { $0.utf8.count <= Limit.textBytes } })
+            strings.allSatisfy {
+                $0.count <= Limit.stringsPerList && $0.allSatisfy { $0.utf8.count <= Limit.textBytes }
+            })
         try RangeError.require("leading", leading.count <= Slot.count)
         try RangeError.require("following", following?.count ?? 0 <= Slot.count)
         for entry in leading + (system.map { [$0] } ?? []) {
@@ -92,7 +94,7 @@ extension Heartbeat {
             (traffic.refused, traffic.unknown) = (clamp(traffic.refused), clamp(traffic.unknown))
             result.traffic = traffic
         }
-        result.failures = failures?.prefix(FailedRequests.maximumSeries).map {
+        result.failures = failures?.prefix(FailedRequests.maximumSeriesCount).map {
             FailedRequests(
                 isWrite: $0.isWrite, cause: $0.cause, node: $0.node,
                 partitions: Array($0.partitions.prefix(Slot.count)),

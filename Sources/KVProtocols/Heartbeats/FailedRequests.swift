@@ -26,7 +26,7 @@ package struct FailedRequests: Hashable, Sendable, Codable {
     /// The maximum gap within a series, measured from one failure to the start of the next failed request.
     package static let maximumGapMilliseconds: UInt64 = 5_000
     /// The maximum number of series in one heartbeat.
-    package static let maximumSeries: Int = 128
+    package static let maximumSeriesCount: Int = 128
 
     package var isWrite: Bool
     package var cause: Cause

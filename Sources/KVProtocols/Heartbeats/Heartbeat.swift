@@ -18,6 +18,7 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     public var peerAddress: String
     public var zone: String
     public var mapEpoch: UInt64
+    /// The backend's `type` in the node's configuration file.
     public var backend: String
     public var health: Health
     public var keys: UInt64
@@ -112,7 +113,7 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     package var launch: NodeLaunch?
     /// Asks the controller whether a rolling restart may continue. Present until the node's `/readyz/rollout` probe
     /// succeeds.
-    package var rollout: Rollout?
+    package var rollout: RolloutQuery?
     /// Whether the node requests to be drained, and to be removed when it stops.
     package var isLeaving: Bool?
     /// The checksum of the controller settings in the node's configuration file.
@@ -344,7 +345,7 @@ public struct HeartbeatReply: Hashable, Sendable, Codable {
     package var compaction: UInt64?
     /// Whether a rolling restart may continue. Present if the controller has accepted the node, and either the
     /// heartbeat had a `rollout` or the node is being removed.
-    package var rollout: Rollout.Status?
+    package var rollout: RolloutQuery.Status?
     /// The response to a request to leave. Present if the controller has accepted the node and the heartbeat had
     /// `isLeaving`.
     package var departure: Departure?

@@ -47,7 +47,7 @@ extension ClusterMap {
     }
 
     /// Whether the heartbeat's sender runs on a data directory that a recovery of this cluster has dropped.
-    package func hasDropped(_ heartbeat: Heartbeat) -> Bool {
+    package func hasDroppedSender(_ heartbeat: Heartbeat) -> Bool {
         heartbeat.cluster == cluster && dropped?.contains { $0.id == heartbeat.node } == true
     }
 
@@ -61,7 +61,7 @@ extension ClusterMap {
     /// Whether the heartbeat's sender and this map are on opposite sides of a recovery, and the sender's side may have
     /// accepted writes of its own.
     package func hasDiverged(from heartbeat: Heartbeat) -> Bool {
-        guard hasDropped(heartbeat) else { return containsNodeDropped(by: heartbeat) }
+        guard hasDroppedSender(heartbeat) else { return containsNodeDropped(by: heartbeat) }
         let lastKnownBoot: UInt64 = dropped?.first { $0.id == heartbeat.node }?.boot ?? 0
         return heartbeat.isServing == true || heartbeat.servedBoot ?? 0 > lastKnownBoot
             || containsNodeDropped(by: heartbeat)

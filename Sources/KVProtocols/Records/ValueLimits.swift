@@ -34,10 +34,10 @@ package struct ValueLimits: Hashable, Sendable {
         }
         guard 1...32 ~= name.count, key[name.endIndex...].first == UInt8(ascii: "}") else { return false }
         let afterTag: ArraySlice<UInt8> = key[(name.endIndex + 1)...]
-        let space: ArraySlice<UInt8> = afterTag.prefix { $0 &- 0x30 < 10 || $0 &- 0x61 < 6 }
-        guard !space.isEmpty else { return afterTag.first == UInt8(ascii: "!") }
-        guard afterTag[space.endIndex...].first == UInt8(ascii: "/") else { return false }
-        return space.count == 16 || UInt8(String(decoding: space, as: UTF8.self)).map { $0 < 16 } == true
+        let keySpaceID: ArraySlice<UInt8> = afterTag.prefix { $0 &- 0x30 < 10 || $0 &- 0x61 < 6 }
+        guard !keySpaceID.isEmpty else { return afterTag.first == UInt8(ascii: "!") }
+        guard afterTag[keySpaceID.endIndex...].first == UInt8(ascii: "/") else { return false }
+        return keySpaceID.count == 16 || UInt8(String(decoding: keySpaceID, as: UTF8.self)).map { $0 < 16 } == true
     }
 }
 

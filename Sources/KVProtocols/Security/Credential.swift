@@ -15,14 +15,14 @@ package struct Credential: Hashable, Sendable {
     /// Determines how far the certificate's holder is trusted. HTTP ports, peer links, the controller and recovery all
     /// use this rule. O(nodes).
     /// - Parameters:
-    ///   - members: the nodes in the cluster map of the receiver (the process that checks the certificate); empty if
+    ///   - nodes: the nodes in the cluster map of the receiver (the process that checks the certificate); empty if
     ///     the receiver has no map.
     ///   - otherwise: returns the `Standing` of one of `names`, if the receiver has other information. It is called
-    ///     only if the certificate names none of `members`.
-    package func standing(among members: [NodeInfo], otherwise: (String) -> Standing = { _ in .unknown }) -> Standing {
-        let namedMembers: [NodeInfo] = members.filter { names.contains($0.name) }
-        guard namedMembers.allSatisfy({ validFrom ?? .max >= $0.certifiedSince ?? .min }) else { return .superseded }
-        return namedMembers.isEmpty ? names.map(otherwise).max() ?? .unknown : .member
+    ///     only if the certificate names none of `nodes`.
+    package func standing(among nodes: [NodeInfo], otherwise: (String) -> Standing = { _ in .unknown }) -> Standing {
+        let namedNodes: [NodeInfo] = nodes.filter { names.contains($0.name) }
+        guard namedNodes.allSatisfy({ validFrom ?? .max >= $0.certifiedSince ?? .min }) else { return .superseded }
+        return namedNodes.isEmpty ? names.map(otherwise).max() ?? .unknown : .member
     }
 }
 
@@ -37,6 +37,7 @@ package enum Standing: Comparable, Sendable {
     case unknown
     /// A node that is not in the map, but that the operator has named, usually in the configuration file.
     case configured
+    /// A node in the receiver's cluster map.
     case member
 
     package enum Action: Sendable {

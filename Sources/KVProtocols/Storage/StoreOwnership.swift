@@ -17,13 +17,13 @@ package struct StoreOwnership {
 
     /// The metadata name of a node's checkpoint, which contains the owner's identity in the 8 bytes at offset 9. Stores
     /// of earlier releases record their owner only there.
-    package static let checkpointName: String = "storage_checkpoint"
-    package static let controllerStateName: String = "controller_state"
-    private static let ownerName: String = "storage_owner"
+    package static let checkpointMetadataName: String = "storage_checkpoint"
+    package static let controllerMetadataName: String = "controller_state"
+    private static let ownerMetadataName: String = "storage_owner"
     /// The metadata name of the record that holds the latest claimant's identity. See `claim`.
-    private static let arrivalName: String = "storage_claim_arrival"
+    private static let arrivalMetadataName: String = "storage_claim_arrival"
     /// The metadata name of the record that a claimant sets to exclude later claimants. See `claim`.
-    private static let doorName: String = "storage_claim_door"
+    private static let doorMetadataName: String = "storage_claim_door"
 
     private let backend: any StorageBackend
     private let partitions: Int
@@ -36,13 +36,13 @@ package struct StoreOwnership {
     /// Inspects the store without writing to it. Cost: a few lookups, and one short scan of each partition if the store
     /// records no owner.
     package func inspect() throws(StorageError) -> Content {
-        if let checkpoint = try backend.metadata(.node, Self.checkpointName) {
+        if let checkpoint = try backend.metadata(.node, Self.checkpointMetadataName) {
             return Content(owner: try Self.identity(in: checkpoint.dropFirst(9)), hasBeenUsed: true, isEmpty: false)
         }
-        let owner: UInt64? = try readIdentity(named: Self.ownerName)
-        let hasBeenUsed: Bool = try backend.metadata(.node, Self.controllerStateName) != nil
-        let door: UInt64? = try readIdentity(named: Self.doorName)
-        var isEmpty: Bool = owner == nil && !hasBeenUsed && door == nil
+        let owner: UInt64? = try readIdentity(named: Self.ownerMetadataName)
+        let hasBeenUsed: Bool = try backend.metadata(.node, Self.controllerMetadataName) != nil
+        let doorClaimant: UInt64? = try readIdentity(named: Self.doorMetadataName)
+        var isEmpty: Bool = owner == nil && !hasBeenUsed && doorClaimant == nil
         for number in 0..<partitions where isEmpty {
             let request = ScanRequest(partition: PartitionID(UInt16(number)), limit: 1, values: false)
             isEmpty = try backend.scan(request).entries.isEmpty
@@ -65,8 +65,8 @@ package struct StoreOwnership {
         }
         if let owner = found.owner {
             guard owner == identity else { throw Self.otherOwnerError }
-        } else if let door = try self.readIdentity(named: Self.doorName) {
-            guard door == identity else { throw Self.concurrentClaimError }
+        } else if let doorClaimant = try self.readIdentity(named: Self.doorMetadataName) {
+            guard doorClaimant == identity else { throw Self.concurrentClaimError }
         } else if !found.isEmpty, !adoptsData {
             throw Self.notEmptyError
         }
@@ -82,17 +82,17 @@ package struct StoreOwnership {
     package func claim(for identity: UInt64, adoptsData: Bool = false) throws(StorageError) {
         guard try check(for: identity, adoptsData: adoptsData).owner == nil else { return }
         // If a crash interrupted this claim after the door record was set, resume at the final check.
-        if try self.readIdentity(named: Self.doorName) != identity {
-            try write(identity, to: Self.arrivalName)
-            guard try self.readIdentity(named: Self.doorName) == nil else { throw Self.concurrentClaimError }
-            try write(identity, to: Self.doorName)
+        if try self.readIdentity(named: Self.doorMetadataName) != identity {
+            try write(identity, to: Self.arrivalMetadataName)
+            guard try self.readIdentity(named: Self.doorMetadataName) == nil else { throw Self.concurrentClaimError }
+            try write(identity, to: Self.doorMetadataName)
         }
-        guard let lastArrival = try self.readIdentity(named: Self.arrivalName) else {
+        guard let lastArrival = try self.readIdentity(named: Self.arrivalMetadataName) else {
             throw StorageError(
                 .damaged, "the backend's metadata differs from what was written; test it with `kv backend verify`")
         }
         guard lastArrival == identity else { throw Self.concurrentClaimError }
-        try write(identity, to: Self.ownerName)
+        try write(identity, to: Self.ownerMetadataName)
     }
 
     private func write(_ identity: UInt64, to name: String) throws(StorageError) {

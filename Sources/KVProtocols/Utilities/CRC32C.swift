@@ -96,9 +96,11 @@ public struct CRC32C: Sendable {
 
     private static func makeLaneTables(laneLength: Int) -> [UInt32] {
         let zeros = [UInt8](repeating: 0, count: laneLength)
-        let bits: [UInt32] = (0..<32).map { bit in zeros.withUnsafeBytes { updateWithTables(1 << UInt32(bit), $0) } }
+        let stateAfterZerosByBit: [UInt32] = (0..<32).map { bit in
+            zeros.withUnsafeBytes { updateWithTables(1 << UInt32(bit), $0) }
+        }
         return (0..<4 * 256).map { index in
-            (0..<8).reduce(0) { index >> $1 & 1 != 0 ? $0 ^ bits[index / 256 * 8 + $1] : $0 }
+            (0..<8).reduce(0) { index >> $1 & 1 != 0 ? $0 ^ stateAfterZerosByBit[index / 256 * 8 + $1] : $0 }
         }
     }
     #endif

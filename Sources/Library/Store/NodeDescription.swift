@@ -7,6 +7,7 @@ package struct NodeDescription {
     let name: String
     let backend: StoreNode.Backend
     let policy: ReplicationPolicy
+    /// All nodes of the cluster, including this one.
     let members: [StoreNode.Member]
     let listenHost: String?
     let securityDirectory: String?
@@ -40,12 +41,12 @@ package struct NodeDescription {
             addBackend(of: index, path: index == thisNodeIndex ? path : "\(path).member\(index)", to: &configuration)
         }
         for (key, value) in settings.sorted(by: { $0.key < $1.key }) {
-            let names = key.split(separator: ".", maxSplits: 3, omittingEmptySubsequences: false).map(String.init)
+            let settingPath = key.split(separator: ".", maxSplits: 3, omittingEmptySubsequences: false).map(String.init)
             let source = "settings[\(key.debugDescription)]"
-            switch names.first {
-            case "cluster": configuration.setCluster(Array(names.dropFirst()), to: value, source: source)
+            switch settingPath.first {
+            case "cluster": configuration.setCluster(Array(settingPath.dropFirst()), to: value, source: source)
             case "log": throw StoreNode.Failure("\(source): has no effect in a library; configure the logger instead")
-            default: configuration.setNode(thisNodeIndex, names, to: value, source: source)
+            default: configuration.setNode(thisNodeIndex, settingPath, to: value, source: source)
             }
         }
         return configuration
@@ -89,8 +90,8 @@ package struct NodeDescription {
     }
 
     private func addBackend(of index: Int, path: String, to configuration: inout ComposedConfiguration) {
-        func set(_ names: String..., to value: OptionValue) {
-            configuration.setNode(index, ["backend"] + names, to: value, source: "backend")
+        func set(_ settingPath: String..., to value: OptionValue) {
+            configuration.setNode(index, ["backend"] + settingPath, to: value, source: "backend")
         }
         set("type", to: .string(backend.type))
         set("path", to: .string(path))

@@ -10,11 +10,12 @@ final class NodeRunner: Sendable {
     /// the same time for requests in progress.
     private static let gracePeriod = Duration.seconds(10)
 
-    /// A service that returns when the `signal` stream finishes, and thereby shuts its `ServiceGroup` down gracefully.
+    /// A service that returns when the `groupShutdown` stream finishes, and thereby shuts its `ServiceGroup` down
+    /// gracefully.
     private struct ShutdownTrigger: Service {
-        let signal: AsyncStream<Never>
+        let groupShutdown: AsyncStream<Never>
 
-        func run() async { for await _ in signal {} }
+        func run() async { for await _ in groupShutdown {} }
     }
 
     private let assembly: NodeAssembly
@@ -39,8 +40,8 @@ final class NodeRunner: Sendable {
             isRunning.store(false, ordering: .releasing)
         }
         ProcessLimits.ignoreWriteSignals()
-        let (signal, trigger) = AsyncStream<Never>.makeStream()
-        let group = makeGroup(ShutdownTrigger(signal: signal))
+        let (groupShutdown, shutDownGroup) = AsyncStream<Never>.makeStream()
+        let group = makeGroup(ShutdownTrigger(groupShutdown: groupShutdown))
         // Detached, so that the caller's cancellation does not stop the listeners before leadership has moved.
         let nodeTask = Task.detached { try await group.run() }
         let (stopRequest, requestStop) = AsyncStream<Never>.makeStream()
@@ -49,7 +50,7 @@ final class NodeRunner: Sendable {
             await waitForLocksAndSessions()
             // A node without a listener is still waiting for its disk or its peers. Cancel it, because it has no
             // leadership to transfer.
-            if frontEnd.listener == nil { nodeTask.cancel() } else { trigger.finish() }
+            if frontEnd.listener == nil { nodeTask.cancel() } else { shutDownGroup.finish() }
         }
         let result = await withTaskCancellationOrGracefulShutdownHandler {
             await nodeTask.result
@@ -68,11 +69,11 @@ final class NodeRunner: Sendable {
     /// they protect has ended.
     private func waitForLocksAndSessions() async {
         let deadline: ContinuousClock.Instant = .now + Self.gracePeriod
-        while frontEnd.holderCounter.count > 0, frontEnd.listener != nil {
+        while frontEnd.lockAndSessionCounter.count > 0, frontEnd.listener != nil {
             guard ContinuousClock.now < deadline else {
                 return logger.warning(
                     "stopping while locks or sessions are in use; they remain until their TTL ends",
-                    metadata: ["count": "\(frontEnd.holderCounter.count)"])
+                    metadata: ["count": "\(frontEnd.lockAndSessionCounter.count)"])
             }
             guard await RetryBudget.sleepUnlessCancelled(.milliseconds(5)) else { return }
         }

@@ -149,7 +149,8 @@ public final class StoreNode: Service {
         frontEnd = LocalFrontEnd(nodeName: name, hasNoEarlierCluster: hasNoEarlierCluster)
         store = StoreClient(LocalConnection(frontEnd: frontEnd, timeout: .seconds(10)))
         let assembly = NodeAssembly(
-            cluster: cluster, configuration: node, owner: .host(frontEnd), logger: logger, factories: backends)
+            cluster: cluster, configuration: node, owner: .hostApplication(frontEnd), logger: logger,
+            factories: backends)
         runner = NodeRunner(assembly, name: name, frontEnd: frontEnd, logger: logger)
     }
 

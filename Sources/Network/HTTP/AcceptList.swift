@@ -8,7 +8,7 @@ package struct AcceptList {
     package init(_ field: String?) { self.field = (field ?? "")[...].utf8 }
 
     /// Whether the list contains `value`, which must be lowercase, with a weight above 0. Wildcards are ignored.
-    package func lists(_ value: String) -> Bool { weight(of: value) ?? 0 > 0 }
+    package func explicitlyAccepts(_ value: String) -> Bool { weight(of: value) ?? 0 > 0 }
 
     /// Whether gzip is acceptable and has at least the weight of `identity` (RFC 9110, 12.5.3).
     package var prefersGzip: Bool {

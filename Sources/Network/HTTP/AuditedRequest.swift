@@ -47,11 +47,13 @@ package final class AuditedRequest {
     /// Whether the request only repeated an earlier one and changed nothing, as when a client polls. Such a request is
     /// not recorded.
     package var isRepetition: Bool = false
+    /// The client's address, as `host:port`.
     package private(set) var client = ""
     /// The address of the process that forwarded the request; `nil` if the request came directly from the client.
     private var forwarderAddress: String?
     /// The outcome to record if the request succeeds.
     private var successOutcome: AuditRecord.Outcome = .ok
+    /// The request's `prefix` parameter, which is a key prefix.
     private var prefix: String?
     /// Whether the request is a prefix delete with a cursor, and so may continue an earlier request. This is not proof,
     /// because any client can forge a cursor.
@@ -77,14 +79,14 @@ package final class AuditedRequest {
             // A snapshot restore raises the lower bound for new versions (the version floor) with one request for each
             // partition, starting with partition 0. Audit only the first request.
             if path == "/restore/floor", parameters["partition"].flatMap({ Int($0) }) != 0 { return nil }
-            let call = "\(method.rawValue) \(path)"
-            let report: String? =
+            let methodAndPath = "\(method.rawValue) \(path)"
+            let reportAction: String? =
                 path == "/backup/report" ? Self.snapshotReportActions[parameters["action", default: ""]] : nil
-            action = report ?? Self.actionNames[call] ?? call
+            action = reportAction ?? Self.actionNames[methodAndPath] ?? methodAndPath
             if action == "snapshot.restore" || action == "cluster.bootstrap" && parameters["from"] != nil {
                 successOutcome = .started
             }
-            if report != nil, let outcome = parameters["outcome"].flatMap(AuditRecord.Outcome.init) {
+            if reportAction != nil, let outcome = parameters["outcome"].flatMap(AuditRecord.Outcome.init) {
                 successOutcome = outcome
             }
         }
@@ -103,7 +105,7 @@ package final class AuditedRequest {
             !claimedClient.isEmpty, claimedClient.utf8.allSatisfy("0123456789abcdef.:[]".utf8.contains)
         else { return }
         if let certificates = serverState.security.certificates,
-            try await !serverState.certificateGate.isMember(channel, certificates)
+            try await !serverState.certificateGate.hasMemberStanding(channel, certificates)
         {
             return
         }
@@ -119,9 +121,9 @@ package final class AuditedRequest {
             if action == "keys.delete_prefix" {
                 // Record a prefix delete only once, not for each of its pages. The sender's port is omitted, because it
                 // changes with each connection.
-                let sender = "\(token ?? "") \(client.split(separator: ":").dropLast()) \(target)"
+                let deletionID = "\(token ?? "") \(client.split(separator: ":").dropLast()) \(target)"
                 let hasSeenEarlierPage = serverState.security.audit.recordPage(
-                    of: sender, now: Clocks.monotonicMilliseconds())
+                    of: deletionID, now: Clocks.monotonicMilliseconds())
                 if hasSeenEarlierPage, hasCursor { return }
             }
             if action.hasPrefix("snapshot.restore") { limitPrefix(to: request.grant) }

@@ -7,7 +7,9 @@ enum BodyPieces {
     /// The maximum size of a piece, in bytes. A stored value within the default size limit fits into one piece.
     static let maximumLength: Int = 2 << 20
 
-    static func range(at offset: Int, of count: Int) -> Range<Int> { offset..<min(offset + maximumLength, count) }
+    static func range(at offset: Int, bodyLength count: Int) -> Range<Int> {
+        offset..<min(offset + maximumLength, count)
+    }
 
     /// Encodes a piece in the chunked transfer coding. An empty piece ends the body.
     static func chunk(_ piece: ByteBuffer) -> ByteBuffer {
@@ -19,11 +21,12 @@ enum BodyPieces {
         return chunk
     }
 
+    /// Creates a body of `count` bytes. `piece` returns the bytes in a range of that body.
     static func body(count: Int, piece: @escaping @Sendable (Range<Int>) -> ByteBuffer) -> ResponseBody {
         guard count > maximumLength else { return ResponseBody(byteBuffer: piece(0..<count)) }
         return ResponseBody(contentLength: count) { writer in
             for offset in stride(from: 0, to: count, by: maximumLength) {
-                try await writer.write(piece(range(at: offset, of: count)))
+                try await writer.write(piece(range(at: offset, bodyLength: count)))
             }
             try await writer.finish(nil)
         }
@@ -35,9 +38,9 @@ enum BodyPieces {
             var part: PreparedResponse? = response
             while let current = part {
                 for offset in stride(from: 0, to: current.body.count, by: maximumLength) {
-                    try await writer.write(current.piece(range(at: offset, of: current.body.count)))
+                    try await writer.write(current.piece(range(at: offset, bodyLength: current.body.count)))
                 }
-                part = await current.next()
+                part = await current.nextResponsePart()
             }
             try await writer.finish(nil)
         }

@@ -62,7 +62,7 @@ package final class BodyReader {
     private func collectWithinBudget(upTo limit: Int) async throws -> ByteBuffer? {
         func charge(_ bytes: Int) throws -> Bool {
             guard bytes <= limit else { throw Problem.bodyTooLarge(limit: limit) }
-            return lease?.reserve(bytes * Self.costPerByte) ?? true
+            return lease?.reserveTotal(bytes * Self.costPerByte) ?? true
         }
         guard var body = try await next() ?? collectedBody else { return ByteBuffer() }
         guard try charge(body.readableBytes) else { return nil }

@@ -18,16 +18,17 @@ package final class CertificateGate: Sendable {
 
     private static let recheckInterval = Duration.seconds(1)
 
-    private let members: @Sendable () async -> [NodeInfo]
+    private let clusterNodes: @Sendable () async -> [NodeInfo]
+    /// Returns the exemption for a request whose certificate is not a member's; `nil` to reject the request.
     private let exemption: @Sendable (RequestContext) throws -> Exemption?
     private let watchedChannels = Mutex<Set<ObjectIdentifier>>([])
 
-    /// - Parameter members: returns the nodes in the cluster map.
+    /// - Parameter clusterNodes: returns the nodes in the cluster map.
     package init(
-        members: @escaping @Sendable () async -> [NodeInfo] = { [] },
+        clusterNodes: @escaping @Sendable () async -> [NodeInfo] = { [] },
         exemption: @escaping @Sendable (RequestContext) throws -> Exemption? = { _ in nil }
     ) {
-        self.members = members
+        self.clusterNodes = clusterNodes
         self.exemption = exemption
     }
 
@@ -49,7 +50,7 @@ package final class CertificateGate: Sendable {
                 "permission denied: this certificate is older than the one with which \"\(request.grant.name)\" "
                     + "joined; use the node's current certificate, or renew it with `kv security init --renew`")
         }
-        request.certificateStart = presented.validFrom
+        request.certificateValidFrom = presented.validFrom
         // Do not require the sender to be in this server's map if the request is between the cluster's processes, such
         // as a heartbeat. The controller checks the sender of such a request itself, and has newer information.
         if access == .clusterProcess { return nil }
@@ -69,7 +70,7 @@ package final class CertificateGate: Sendable {
     }
 
     /// Whether the other end of the connection has a member's certificate.
-    func isMember(_ channel: any Channel, _ certificates: ClusterCertificates) async throws -> Bool {
+    func hasMemberStanding(_ channel: any Channel, _ certificates: ClusterCertificates) async throws -> Bool {
         guard let presented = try await Self.certificate(of: channel, certificates) else { return false }
         return await standing(of: presented, certificates).permits(.participate)
     }
@@ -78,7 +79,7 @@ package final class CertificateGate: Sendable {
     /// One is the certificate of a controller that runs as a separate process, which no map lists. The other is this
     /// process's own certificate, which `kv up` uses before there is a map.
     private func standing(of presented: Credential, _ certificates: ClusterCertificates) async -> Standing {
-        presented.standing(among: await members()) {
+        presented.standing(among: await clusterNodes()) {
             $0 == "controller" || $0 == certificates.name ? .member : .unknown
         }
     }

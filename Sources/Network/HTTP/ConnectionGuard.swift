@@ -219,8 +219,8 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         guard !isClosing, let encoderContext else { return }
         isClosing = true
         let id = serverState.requestIDs.make()
-        let bytes = serverState.bytes(
-            of: problem.preparedResponse(requestID: id), requestID: id, isHead: false, shouldClose: true)
+        let bytes = serverState.wireBytes(
+            of: problem.preparedResponse(requestID: id), requestID: id, omitsBody: false, shouldClose: true)
         encoderContext.writeAndFlush(NIOAny(bytes)).assumeIsolated().whenSuccess {
             context.close(mode: .output, promise: nil)
         }
@@ -308,7 +308,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
             if isHTTP10Client { head.version = .http1_0 }
             context.write(wrapOutboundOut(.head(head)), promise: promise)
         case .body(let body):
-            context.write(data, promise: chargeWrite(body.readableBytes, until: promise, context))
+            context.write(data, promise: chargeWrite(body.readableBytes, promise: promise, context))
         case .head:
             hasPromisedKeepAlive = true
             context.write(data, promise: promise)
@@ -327,11 +327,11 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     /// Writes a complete response, and then closes the connection if `shouldClose` is set.
-    func send(_ response: PreparedResponse, requestID: String, isHead: Bool = false, shouldClose: Bool) {
+    func send(_ response: PreparedResponse, requestID: String, omitsBody: Bool = false, shouldClose: Bool) {
         guard let context, let encoderContext else { return }
         let bytes: ByteBuffer = responseEncoder.encode(
-            response, requestID: requestID, isHead: isHead, shouldClose: shouldClose)
-        encoderContext.writeAndFlush(NIOAny(bytes), promise: chargeWrite(bytes.readableBytes, until: nil, context))
+            response, requestID: requestID, omitsBody: omitsBody, shouldClose: shouldClose)
+        encoderContext.writeAndFlush(NIOAny(bytes), promise: chargeWrite(bytes.readableBytes, promise: nil, context))
         lastActivityAt = .now()
         didCompleteResponse()
         if shouldClose { close(context: context, mode: .all, promise: nil) }
@@ -347,7 +347,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     func sendInPieces(
         _ response: PreparedResponse, requestID: String, shouldClose: Bool, completion: @escaping () -> Void
     ) {
-        let head = serverState.bytes(of: response, requestID: requestID, isHead: true, shouldClose: shouldClose)
+        let head = serverState.wireBytes(of: response, requestID: requestID, omitsBody: true, shouldClose: shouldClose)
         encoderContext?.write(NIOAny(head), promise: nil)
         sendPiece(of: response, at: 0, isChunked: response.nextPart != nil) { [self] in
             didCompleteResponse()
@@ -360,11 +360,12 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
         of response: PreparedResponse, at offset: Int, isChunked: Bool, completion: @escaping () -> Void
     ) {
         guard let context, let encoderContext else { return }
-        let (range, loop) = (BodyPieces.range(at: offset, of: response.body.count), context.eventLoop)
+        let (range, loop) = (BodyPieces.range(at: offset, bodyLength: response.body.count), context.eventLoop)
         lastActivityAt = .now()
         guard offset < response.body.count else {
             guard isChunked else { return completion() }
-            return loop.makeFutureWithTask { await response.next() }.assumeIsolated().whenSuccess { [self] next in
+            return loop.makeFutureWithTask { await response.nextResponsePart() }.assumeIsolated().whenSuccess {
+                [self] next in
                 if let next { return sendPiece(of: next, at: 0, isChunked: true, completion: completion) }
                 self.encoderContext?.writeAndFlush(NIOAny(BodyPieces.chunk(ByteBuffer())), promise: nil)
                 completion()
@@ -381,7 +382,7 @@ final class ConnectionGuard: ChannelDuplexHandler, RemovableChannelHandler {
     /// Returns the promise to use for a write of `bytes` bytes. A large write is charged to the memory budget for
     /// responses until the socket has accepted the bytes or the connection has closed.
     private func chargeWrite(
-        _ bytes: Int, until promise: EventLoopPromise<Void>?, _ context: ChannelHandlerContext
+        _ bytes: Int, promise: EventLoopPromise<Void>?, _ context: ChannelHandlerContext
     ) -> EventLoopPromise<Void>? {
         guard bytes > MemoryBudget.exemptBytes else { return promise }
         let lease = MemoryLease(serverState.responseBudget, readOnlyTokenName: readOnlyPermit?.tokenName)

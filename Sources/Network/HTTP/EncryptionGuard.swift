@@ -24,8 +24,8 @@ final class EncryptionGuard: ChannelInboundHandler, RemovableChannelHandler {
         }
         hasSentRejection = true
         let id = serverState.requestIDs.make()
-        let response = serverState.bytes(
-            of: Problem.encryptionRequired.preparedResponse(requestID: id), requestID: id, isHead: false,
+        let response = serverState.wireBytes(
+            of: Problem.encryptionRequired.preparedResponse(requestID: id), requestID: id, omitsBody: false,
             shouldClose: true)
         context.writeAndFlush(wrapOutboundOut(response)).assumeIsolated().whenComplete { _ in
             context.close(promise: nil)

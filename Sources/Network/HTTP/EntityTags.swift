@@ -11,6 +11,7 @@ package enum EntityTags: Hashable, Sendable {
     /// The tags that are versions. Other tags cannot match, and are omitted.
     case versions(strong: [Version], weak: [Version])
 
+    /// The representation of a stored value that a tag belongs to.
     package enum Form: Sendable {
         case json, raw
     }

@@ -50,7 +50,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     private var closesAfterResponse = false
     /// Whether the client has closed its side of the connection, and the later handlers have not been notified yet.
     /// They are notified once no responses are pending here.
-    private var isInputClosed = false
+    private var isInputCloseDeferred = false
     /// The last accepted `Host` value, cached because the next request usually repeats it.
     private var acceptedHost: String?
     private var context: ChannelHandlerContext?
@@ -160,26 +160,26 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
             state = .generalPathOnly
             return true
         }
-        guard var found = parsedHead.take() else { return false }
-        guard found.isFastPathEligible, connection.hasNoPendingResponses,
-            found.head.clusterID.map({ serverState.clusterGuard.matchesCachedID($0) }) ?? true,
-            let fastRoute = routes.first(where: { $0.route.handles(found.head.path) }),
-            found.head.contentLength <= fastRoute.fastPath.maximumBodyLength, fastRoute.fastPath.handles(found.head),
-            fastRoute.route.supportsInputs(found.head), acceptsHost(found.head.host),
-            authorize(&found.head, fastRoute.route)
+        guard var parsed = parsedHead.take() else { return false }
+        guard parsed.isFastPathEligible, connection.hasNoPendingResponses,
+            parsed.head.clusterID.map({ serverState.clusterGuard.matchesCachedID($0) }) ?? true,
+            let fastRoute = routes.first(where: { $0.route.handles(parsed.head.path) }),
+            parsed.head.contentLength <= fastRoute.fastPath.maximumBodyLength, fastRoute.fastPath.handles(parsed.head),
+            fastRoute.route.supportsInputs(parsed.head), acceptsHost(parsed.head.host),
+            authorize(&parsed.head, fastRoute.route)
         else {
             // Bytes that follow a client's last request are left for the parser to reject.
-            state = found.head.shouldClose ? .generalPathOnly : .forwarding(found.length + found.head.contentLength)
+            state = parsed.head.shouldClose ? .generalPathOnly : .forwarding(parsed.length + parsed.head.contentLength)
             return true
         }
         currentRoute = fastRoute
-        inputBuffer.moveReaderIndex(forwardBy: found.length)
+        inputBuffer.moveReaderIndex(forwardBy: parsed.length)
         startedAt = .now()
-        guard let body = inputBuffer.readSlice(length: found.head.contentLength) else {
-            state = .receivingBody(found.head)
+        guard let body = inputBuffer.readSlice(length: parsed.head.contentLength) else {
+            state = .receivingBody(parsed.head)
             return true
         }
-        respond(found.head, body, at: startedAt, context)
+        respond(parsed.head, body, at: startedAt, context)
         return true
     }
 
@@ -215,7 +215,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
         requestID = head.requestID ?? serverState.requestIDs.make()
         if case let cost = body.readableBytes * BodyReader.costPerByte, cost > MemoryBudget.exemptBytes {
             bodyLease = MemoryLease(serverState.requestBodyBudget, readOnlyTokenName: head.grant.readOnlyTokenName)
-            guard bodyLease?.reserve(cost) == true else {
+            guard bodyLease?.reserveTotal(cost) == true else {
                 return sendResponse(Problem.requestMemoryExhausted.preparedResponse(requestID: requestID))
             }
         }
@@ -261,14 +261,14 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
                 didSend(status: status)
             }
         }
-        connection.send(response, requestID: requestID, isHead: isHeadMethod, shouldClose: shouldClose)
+        connection.send(response, requestID: requestID, omitsBody: isHeadMethod, shouldClose: shouldClose)
         didSend(status: status)
     }
 
     private func didSend(status: Int) {
         if case .responding = state { state = .awaitingHead }
         serverState.metrics.recordRequest(
-            labelIndex: currentRoute?.labelIndex ?? 0, status: status,
+            metricsLabelIndex: currentRoute?.metricsLabelIndex ?? 0, status: status,
             microseconds: UInt64((connection.lastActivityAt - startedAt).nanoseconds / 1_000))
         if !isAdvancing, let context { resume(context) }
     }
@@ -290,8 +290,8 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
             isReadDeferred = false
             context.read()
         }
-        if isInputClosed {
-            isInputClosed = false
+        if isInputCloseDeferred {
+            isInputCloseDeferred = false
             context.fireUserInboundEventTriggered(ChannelEvent.inputClosed)
         }
     }
@@ -313,7 +313,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
         case (is ChannelShouldQuiesceEvent, .receivingBody), (is ChannelShouldQuiesceEvent, .responding):
             break
         case (let event as ChannelEvent, _) where event == .inputClosed && isBusy:
-            isInputClosed = true
+            isInputCloseDeferred = true
         default:
             context.fireUserInboundEventTriggered(event)
         }

@@ -68,6 +68,7 @@ package struct HTTPServer: Service {
         }
     }
 
+    /// Runs Hummingbird's server. `onCreation` receives that server before it starts.
     private func serve(onCreation: (AnyObject) -> Void) async throws {
         var quietLogger = logger
         quietLogger.logLevel = max(logger.logLevel, .notice)
@@ -114,7 +115,7 @@ package struct HTTPServer: Service {
         let clientRequestID = raw.head.headerFields[.requestID]
         let id = clientRequestID.flatMap { RequestIDs.isValid($0) ? $0 : nil } ?? serverState.requestIDs.make()
         var request = RequestContext(raw, id: id, over: channel, serverState: serverState)
-        let (route, labelIndex) = routes.find(request.path)
+        let (route, metricsLabelIndex) = routes.find(request.path)
         var response = await respond(&request, route, channel)
         serverState.addCommonHeaders(&response.headers, requestID: id)
         // Close the connection if the body is too long or too slow, because the rest of that body is not read.
@@ -133,7 +134,7 @@ package struct HTTPServer: Service {
         // client has not read.
         request.responseLease.forceResize(to: 0)
         serverState.metrics.recordRequest(
-            labelIndex: labelIndex, status: response.status.code,
+            metricsLabelIndex: metricsLabelIndex, status: response.status.code,
             microseconds: UInt64((NIODeadline.now() - started).nanoseconds / 1_000))
         if request.body.hasUnreadBytes {
             let isReusable = try await request.body.discardRest()
@@ -148,7 +149,7 @@ package struct HTTPServer: Service {
             // would assume that its own cluster had sent it.
             try await serverState.clusterGuard.check(request.headers[.kvClusterID])
             try OriginGuard.check(request, serverState.hosts)
-            try request.requirePlainBody()
+            try request.requireWholeUnencodedBody()
             request.admit(
                 try await serverState.security.authorize(request, route.access, over: channel), to: route, serverState)
             if let certificates = serverState.security.certificates, request.grant.isProcess,
@@ -173,7 +174,7 @@ package struct HTTPServer: Service {
             let length = response.body.contentLength ?? 0
             // Reserve memory for the response. Only a GET can still be rejected for lack of memory here. Other methods
             // may already have changed data, so their endpoints reserve memory beforehand.
-            if request.method == .get { try request.responseLease.require(length) }
+            if request.method == .get { try request.responseLease.requireTotal(length) }
             request.responseLease.forceResize(to: length)
             return response
         } catch let problem as Problem {

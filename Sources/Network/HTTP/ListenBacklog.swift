@@ -25,7 +25,7 @@ enum ListenBacklog {
         serverState.shutdownState.socketOpened()
         channel.closeFuture.and(duplicateDescriptor).whenComplete { result in
             queue.async {
-                if case .success((_, let socket?)) = result, socket >= 0 { respond(socket, serverState) }
+                if case .success((_, let socket?)) = result, socket >= 0 { respondToBacklog(socket, serverState) }
                 serverState.shutdownState.socketClosed()
             }
         }
@@ -39,7 +39,7 @@ enum ListenBacklog {
         return setsockopt(listener, SOL_SOCKET, SO_BINDTOIFINDEX, &interface, socklen_t(MemoryLayout<CInt>.size)) == 0
     }
 
-    private static func respond(_ listener: CInt, _ serverState: SharedServerState) {
+    private static func respondToBacklog(_ listener: CInt, _ serverState: SharedServerState) {
         if rejectNewConnections(listener) { usleep(handshakeMicroseconds) }
         var clients: [CInt] = []
         while true {
@@ -55,8 +55,8 @@ enum ListenBacklog {
         // A TLS server cannot respond before a TLS handshake, so it only closes the connections.
         if serverState.security.certificates == nil {
             let id = serverState.requestIDs.make()
-            let document = Problem.shuttingDown.preparedResponse(requestID: id)
-            let bytes = serverState.bytes(of: document, requestID: id, isHead: false, shouldClose: true)
+            let response = Problem.shuttingDown.preparedResponse(requestID: id)
+            let bytes = serverState.wireBytes(of: response, requestID: id, omitsBody: false, shouldClose: true)
             let notified = clients.filter { sendAndHalfClose($0, Array(bytes.readableBytesView)) }
             let deadline = NIODeadline.now() + timeout
             for client in notified { drain(client, until: deadline) }

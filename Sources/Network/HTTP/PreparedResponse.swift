@@ -66,7 +66,7 @@ package struct PreparedResponse: Sendable {
 
     /// Waits for the next part of a streamed body, and returns a copy of this response with that part as its `body`.
     /// Returns `nil` after the last part.
-    func next() async -> PreparedResponse? {
+    func nextResponsePart() async -> PreparedResponse? {
         guard let (part, isLast) = await nextPart?() else { return nil }
         var next: PreparedResponse = self
         (next.body, next.nextPart) = (part, isLast ? nil : nextPart)
@@ -82,8 +82,9 @@ package struct PreparedResponse: Sendable {
     /// Appends the complete response in its wire format, including `commonHeaderLines`, the header lines that every
     /// response has. Header names and values must not contain line breaks, and this is not checked. `HTTPField`, node
     /// names and valid request IDs cannot contain any.
-    func write(to bytes: inout ByteSink, commonHeaderLines: [UInt8], requestID: String, isHead: Bool, shouldClose: Bool)
-    {
+    func write(
+        to bytes: inout ByteSink, commonHeaderLines: [UInt8], requestID: String, omitsBody: Bool, shouldClose: Bool
+    ) {
         writeStatus(to: &bytes)
         if let version {
             bytes.append("ETag: \"")
@@ -114,7 +115,7 @@ package struct PreparedResponse: Sendable {
         bytes.append(commonHeaderLines)
         Self.writeLine("X-Request-Id: ", requestID, to: &bytes)
         bytes.append("\r\n")
-        if !isHead, !isBodiless { bytes.append(body) }
+        if !omitsBody, !isBodiless { bytes.append(body) }
     }
 
     private func writeStatus(to bytes: inout ByteSink) {

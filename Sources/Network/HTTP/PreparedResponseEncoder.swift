@@ -14,12 +14,13 @@ struct PreparedResponseEncoder {
     init(dateHeader: DateHeaderCache) { self.dateHeader = dateHeader }
 
     /// Returns the complete response in its wire format, including the header fields that every response has.
-    mutating func encode(_ response: PreparedResponse, requestID: String, isHead: Bool, shouldClose: Bool) -> ByteBuffer
+    mutating func encode(_ response: PreparedResponse, requestID: String, omitsBody: Bool, shouldClose: Bool)
+        -> ByteBuffer
     {
-        let estimatedBytes: Int = Self.estimatedHeadBytes + (isHead ? 0 : response.body.count)
+        let estimatedBytes: Int = Self.estimatedHeadBytes + (omitsBody ? 0 : response.body.count)
         sink.removeAll(reserving: estimatedBytes)
         response.write(
-            to: &sink, commonHeaderLines: dateHeader.headerLines, requestID: requestID, isHead: isHead,
+            to: &sink, commonHeaderLines: dateHeader.headerLines, requestID: requestID, omitsBody: omitsBody,
             shouldClose: shouldClose)
         // If the channel has not sent the previous response yet, it still shares the buffer, so `clear` allocates new
         // memory.

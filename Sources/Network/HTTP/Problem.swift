@@ -168,7 +168,7 @@ extension MemoryLease {
     /// Grows this lease to at least this many bytes in total.
     /// - Throws: 503 `not_applied` if the budget is exhausted. Do not report this error for a write that has already
     ///   been submitted, because that write may be applied.
-    package func require(_ bytes: Int) throws(Problem) {
-        guard reserve(bytes) else { throw .responseMemoryExhausted }
+    package func requireTotal(_ bytes: Int) throws(Problem) {
+        guard reserveTotal(bytes) else { throw .responseMemoryExhausted }
     }
 }

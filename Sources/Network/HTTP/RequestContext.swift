@@ -30,10 +30,11 @@ package struct RequestContext {
     package private(set) var grant = Grant.nothing
     /// A check that returns whether `grant` is still valid. A token may be revoked while a response is being sent.
     package internal(set) var isStillGranted: @Sendable () -> Bool = { true }
+    /// The sender's permissions and their revocation check, for opening an event stream.
     package var streamClient: EventStreams.Client { .init(grant: grant, isStillGranted: isStillGranted) }
 
     /// When the certificate that authenticates the sender became valid, in seconds since 1970.
-    package internal(set) var certificateStart: Int?
+    package internal(set) var certificateValidFrom: Int?
 
     /// The audit state of an administrative or destructive request; `nil` for other requests.
     package internal(set) var audit: AuditedRequest?
@@ -87,7 +88,7 @@ package struct RequestContext {
     /// Checks that the body is a complete value without a content coding. Storing a partial body would replace a value
     /// with a fragment of it, and storing a compressed body would go unnoticed until a client reads the value.
     /// - Throws: 400 for a partial body (RFC 9110, 14.5), 415 for a content coding (RFC 9110, 8.4).
-    func requirePlainBody() throws(Problem) {
+    func requireWholeUnencodedBody() throws(Problem) {
         if headers[.contentRange] != nil {
             throw Problem(
                 .badRequest, "partial_body",

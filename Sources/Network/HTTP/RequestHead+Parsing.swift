@@ -45,8 +45,8 @@ private struct HeadReader {
     }
 
     mutating func read() throws(RequestHead.NeedsGeneralParser) -> RequestHead.ParsedHead? {
-        var start: RequestHead? = try readRequestLine()
-        guard var head = start.take() else { return nil }
+        var headWithoutFields: RequestHead? = try readRequestLine()
+        guard var head = headWithoutFields.take() else { return nil }
         while let line = try readLine() {
             if line.isEmpty {
                 guard head.host != nil else { throw RequestHead.NeedsGeneralParser() }
@@ -71,7 +71,7 @@ private struct HeadReader {
         while end < bytes.count {
             if bytes.count - end >= 8 {
                 let text = EightBytes(bytes, at: end)
-                if text.below(0x20) | text.delOrNonASCII == 0 {
+                if text.maskBelow(0x20) | text.maskDELOrNonASCII == 0 {
                     end += 8
                     continue
                 }
@@ -99,19 +99,20 @@ private struct HeadReader {
         let method = try readMethod()
         guard let line = try readLine() else { return nil }
         let version: StaticString = " HTTP/1.1"
-        let from = method.length + 1
-        let to = line.upperBound - version.utf8CodeUnitCount
-        guard from < to, bytes[from] == UInt8(ascii: "/"), hasText(to, version) else {
+        let targetStart = method.length + 1
+        let targetEnd = line.upperBound - version.utf8CodeUnitCount
+        guard targetStart < targetEnd, bytes[targetStart] == UInt8(ascii: "/"), hasText(targetEnd, version) else {
             throw RequestHead.NeedsGeneralParser()
         }
-        var queryStart = to
-        for index in from..<to {
+        var queryStart = targetEnd
+        for index in targetStart..<targetEnd {
             let byte = bytes[index]
             guard byte > 0x20 else { throw RequestHead.NeedsGeneralParser() }
-            if byte == UInt8(ascii: "?"), queryStart == to { queryStart = index }
+            if byte == UInt8(ascii: "?"), queryStart == targetEnd { queryStart = index }
         }
         return RequestHead(
-            method.value, path: string(from..<queryStart), query: queryStart < to ? string(queryStart + 1..<to) : nil)
+            method.value, path: string(targetStart..<queryStart),
+            query: queryStart < targetEnd ? string(queryStart + 1..<targetEnd) : nil)
     }
 
     private mutating func readMethod() throws(RequestHead.NeedsGeneralParser) -> (

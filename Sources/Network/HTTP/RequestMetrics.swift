@@ -38,10 +38,10 @@ package final class RequestMetrics: Sendable {
         rows = Mutex([RouteMetrics](repeating: RouteMetrics(), count: labels.count))
     }
 
-    func recordRequest(labelIndex: Int, status: Int, microseconds: UInt64) {
+    func recordRequest(metricsLabelIndex: Int, status: Int, microseconds: UInt64) {
         rows.locked { rows in
-            rows[labelIndex].countsByStatusClass[min(max(status / 100, 1), 5) - 1] += 1
-            rows[labelIndex].durations.record(microseconds &* 1_000)
+            rows[metricsLabelIndex].countsByStatusClass[min(max(status / 100, 1), 5) - 1] += 1
+            rows[metricsLabelIndex].durations.record(microseconds &* 1_000)
         }
     }
 

@@ -78,7 +78,7 @@ package struct Routes: Sendable {
         all = routes + [fallback]
         var labels: [String] = []
         labelIndices = all.map { route in
-            if let labelIndex = labels.firstIndex(of: route.label) { return labelIndex }
+            if let metricsLabelIndex = labels.firstIndex(of: route.label) { return metricsLabelIndex }
             labels.append(route.label)
             return labels.count - 1
         }
@@ -92,8 +92,8 @@ package struct Routes: Sendable {
     }
 
     var fastRoutes: [FastRoute] {
-        zip(all, labelIndices).compactMap { route, labelIndex in
-            route.fastPath.map { FastRoute(route: route, fastPath: $0, labelIndex: labelIndex) }
+        zip(all, labelIndices).compactMap { route, metricsLabelIndex in
+            route.fastPath.map { FastRoute(route: route, fastPath: $0, metricsLabelIndex: metricsLabelIndex) }
         }
     }
 }
@@ -103,11 +103,11 @@ final class FastRoute: Sendable {
     let route: Route
     let fastPath: any FastPath
     /// The index of the route's label in the metrics.
-    let labelIndex: Int
+    let metricsLabelIndex: Int
 
-    init(route: Route, fastPath: any FastPath, labelIndex: Int) {
+    init(route: Route, fastPath: any FastPath, metricsLabelIndex: Int) {
         self.route = route
         self.fastPath = fastPath
-        self.labelIndex = labelIndex
+        self.metricsLabelIndex = metricsLabelIndex
     }
 }

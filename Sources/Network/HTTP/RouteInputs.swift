@@ -19,12 +19,12 @@ package struct RouteInputs: OptionSet, Sendable {
     package static let lastEventID = RouteInputs(rawValue: 8)
 
     /// The inputs of `/kv/*`, on nodes and on the controller.
-    package static let keyRoute: Table = [
+    package static let singleKeyRoute: Table = [
         .get: [.ifMatch, .ifNoneMatch], .put: [.body, .ifMatch, .ifNoneMatch], .delete: [.ifMatch, .ifNoneMatch],
         .post: .body,
     ]
     /// The inputs of `/keys`.
-    package static let keysRoute: Table = [.get: [], .delete: []]
+    package static let keyRangeRoute: Table = [.get: [], .delete: []]
     /// The inputs of `/ttl/*`.
     package static let ttlRoute: Table = [.get: [], .put: [.body, .ifMatch], .delete: .ifMatch]
 

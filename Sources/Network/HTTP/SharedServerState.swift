@@ -17,7 +17,9 @@ final class SharedServerState: Sendable {
     let clusterProcessBodyBudget = MemoryBudget(limit: 16 << 20)
     /// Limits the share of the server's connections that read-only tokens may use.
     let readOnlyConnectionLimit: ConnectionLimit
+    /// Rejects requests whose `KV-Cluster-ID` names another cluster.
     let clusterGuard: ClusterGuard
+    /// Checks that a client certificate belongs to a process that is currently in the cluster.
     let certificateGate: CertificateGate
     /// Adds an audit record to the controller's event log. If it returns `false`, the caller must queue the record to
     /// be sent with a heartbeat.
@@ -51,8 +53,8 @@ final class SharedServerState: Sendable {
     }
 
     /// A complete response in its wire format, with the headers that every response has.
-    func bytes(of response: PreparedResponse, requestID: String, isHead: Bool, shouldClose: Bool) -> ByteBuffer {
+    func wireBytes(of response: PreparedResponse, requestID: String, omitsBody: Bool, shouldClose: Bool) -> ByteBuffer {
         var encoder = PreparedResponseEncoder(dateHeader: dateHeader)
-        return encoder.encode(response, requestID: requestID, isHead: isHead, shouldClose: shouldClose)
+        return encoder.encode(response, requestID: requestID, omitsBody: omitsBody, shouldClose: shouldClose)
     }
 }

@@ -33,6 +33,7 @@ package final class MemoryBudget: Sendable {
         }
     }
 
+    /// Counts a rejection if `isAdmitted` is `false`. Returns `isAdmitted` unchanged.
     fileprivate func countIfRejected(_ isAdmitted: Bool) -> Bool {
         if !isAdmitted { rejectionCounter.add(1, ordering: .relaxed) }
         return isAdmitted
@@ -60,14 +61,14 @@ public final class MemoryLease: Sendable {
     }
 
     /// Reserves additional bytes; `false` if the budget is exhausted.
-    package func add(_ bytes: Int) -> Bool { budget.countIfRejected(resize(isForced: false) { $0 + bytes }) }
+    package func reserveMore(_ bytes: Int) -> Bool { budget.countIfRejected(resize(isForced: false) { $0 + bytes }) }
 
     /// Reserves at least this many bytes in total; `false` if the budget is exhausted.
-    package func reserve(_ bytes: Int) -> Bool { budget.countIfRejected(reserveIfFree(bytes)) }
+    package func reserveTotal(_ bytes: Int) -> Bool { budget.countIfRejected(reserveTotalQuietly(bytes)) }
 
-    /// Like `reserve`, but a failure is not counted as a rejection. For callers that wait after a failure, instead of
-    /// rejecting their request.
-    package func reserveIfFree(_ bytes: Int) -> Bool { resize(isForced: false) { max($0, bytes) } }
+    /// Like `reserveTotal`, but a failure is not counted as a rejection. For callers that wait after a failure, instead
+    /// of rejecting their request.
+    package func reserveTotalQuietly(_ bytes: Int) -> Bool { resize(isForced: false) { max($0, bytes) } }
 
     /// Sets the reservation to `bytes`, even if that exceeds the budget. Use this for a response that can no longer be
     /// rejected, or with 0 to release the reservation.

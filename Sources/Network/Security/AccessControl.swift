@@ -29,7 +29,7 @@ public final class AccessControl: Sendable {
         /// The tokens by name. Tokens that were created independently can share a name.
         var tokens: [String: [KnownToken]]
         /// The file in which this process stores its copy of the cluster's tokens.
-        var replicaPath: String?
+        var clusterTokensPath: String?
         var hasSaveFailed = false
         var reloadError: String?
         var failuresInWindow = 0
@@ -72,7 +72,7 @@ public final class AccessControl: Sendable {
     package func loadClusterTokens(inDataDirectory directory: String) throws(SecurityError) {
         let path = TokenReplica.path(inDataDirectory: directory)
         let stored = try TokenReplica.read(path)
-        state.locked { $0.replicaPath = path }
+        state.locked { $0.clusterTokensPath = path }
         update { $0.restore(stored) }
     }
 
@@ -112,7 +112,8 @@ public final class AccessControl: Sendable {
     }
 
     func saveClusterTokens(logger: Logger) {
-        guard let path = state.locked({ $0.replicaPath }), let replica = sources.locked({ $0.unsavedReplica }) else {
+        guard let path = state.locked({ $0.clusterTokensPath }), let replica = sources.locked({ $0.unsavedReplica })
+        else {
             return
         }
         do {

@@ -14,7 +14,7 @@ extension Channel {
 
     /// Calls `closeOnExec`, and returns a future as a bootstrap's channel initializer requires. May be called from any
     /// thread.
-    package func closingOnExec() -> EventLoopFuture<Void> {
+    package func closeOnExecFuture() -> EventLoopFuture<Void> {
         eventLoop.inEventLoop
             ? eventLoop.makeCompletedFuture { closeOnExec() } : eventLoop.submit { self.closeOnExec() }
     }

@@ -17,6 +17,7 @@ public final class ClusterCertificates: Sendable {
 
     /// The name of this process.
     package let name: String
+    /// The paths of `ca.crt`, the certificate and the key, in that order.
     private let paths: [String]
     /// The files' change stamps (`SecretFile.changeStamp`) from the first read, so that `watchFiles` detects a change
     /// that happened before it was called.

@@ -85,10 +85,10 @@ public struct SecurityDirectory: Sendable {
 
     /// Keeps only the first CA in `ca.crt`, which is the one that signs new certificates.
     /// - Throws: if any of the named processes has a certificate that this CA did not sign.
-    package func removeOldCAs(members: [String]) throws(SecurityError) {
+    package func removeOldCAs(processNames: [String]) throws(SecurityError) {
         defer { remove("ca.new.crt") }
         try openssl.runChecked(["x509", "-in", "ca.crt", "-out", "ca.new.crt"])
-        for name in members where try !openssl.succeeds(["verify", "-CAfile", "ca.new.crt", "\(name).crt"]) {
+        for name in processNames where try !openssl.succeeds(["verify", "-CAfile", "ca.new.crt", "\(name).crt"]) {
             throw SecurityError(
                 path: "\(path)/\(name).crt",
                 "is not a valid certificate of the new CA; run `kv security init --renew` and copy the new files first")
@@ -143,11 +143,11 @@ public struct SecurityDirectory: Sendable {
     private func validity(days: Int, replacing file: String? = nil) -> ClosedRange<Int> {
         let now = Int(Date().timeIntervalSince1970)
         // If the file is missing or corrupt, there is no previous start date to respect.
-        let previous: Int =
+        let previousStart: Int =
             file.flatMap { try? ClusterCertificates.loadCertificates("\(path)/\($0)") }?[0].notValidBefore ?? 0
         // A start date far in the future came from a wrong clock. No process has loaded that certificate, so ignore it.
-        let earliest: Int = previous <= now + Self.backdatingSeconds ? min(previous + 1, now) : 0
-        return max(now - Self.backdatingSeconds, earliest)...now + days * 86_400
+        let earliestStart: Int = previousStart <= now + Self.backdatingSeconds ? min(previousStart + 1, now) : 0
+        return max(now - Self.backdatingSeconds, earliestStart)...now + days * 86_400
     }
 
     /// The member's host names and addresses for which its certificate is not valid.
@@ -172,7 +172,7 @@ public struct SecurityDirectory: Sendable {
         try write(member.hosts.map { $0 + "\n" }.joined(), to: "\(member.name).hosts")
     }
 
-    package func invitedMembers() throws -> [Member] {
+    package func invitedNodes() throws -> [Member] {
         try FileManager.default.contentsOfDirectory(atPath: path).filter { $0.hasSuffix(".hosts") }.sorted().map {
             Member(
                 name: String($0.dropLast(".hosts".count)), hosts: try read($0).split(separator: "\n").map(String.init))

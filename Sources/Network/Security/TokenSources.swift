@@ -42,6 +42,7 @@ struct TokenSources {
             ledger: isAheadOfController || shouldResendLedger ? replica?.ledger : nil)
     }
 
+    /// Adopts the replica that was saved in the data directory, and imports the token file into it.
     mutating func restore(_ stored: TokenReplica?) {
         (replica, savedReplica) = (stored, stored)
         reload(file)
@@ -71,9 +72,9 @@ struct TokenSources {
     /// the tokens are only suspended (see `suspendedFingerprints`). Ignores unknown fingerprints, so that a sender
     /// cannot fill the ledger.
     mutating func revoke(_ fingerprints: [String], isVerified: Bool) {
-        let valid = Set(unrevokedEntries.map(\.token.fingerprint)).intersection(fingerprints)
-        guard isVerified else { return suspendedFingerprints.formUnion(valid) }
-        if !valid.isEmpty { receive(TokenLedger(revoked: Array(valid))) }
+        let known = Set(unrevokedEntries.map(\.token.fingerprint)).intersection(fingerprints)
+        guard isVerified else { return suspendedFingerprints.formUnion(known) }
+        if !known.isEmpty { receive(TokenLedger(revoked: Array(known))) }
     }
 
     mutating func endSuspensions() { suspendedFingerprints = [] }

@@ -6,6 +6,7 @@ internal import Synchronization
 final class TrustedConnections: Sendable {
     private struct Entry {
         let channel: any Channel
+        /// Whether this is a connection between two nodes, rather than an HTTP connection.
         let isPeer: Bool
     }
 

@@ -8,7 +8,7 @@ extension Node {
     enum HeartbeatResult {
         /// The controller responded, and requested the next heartbeat after this many milliseconds, or at the usual
         /// interval if `nil`.
-        case responded(next: Int?)
+        case responded(nextInMilliseconds: Int?)
         /// The node adopted a new identity and must send another heartbeat now, because the identity takes effect only
         /// once a heartbeat has carried it.
         case resend
@@ -124,11 +124,11 @@ extension Node {
     private func handleReply(_ reply: HeartbeatReply, _ report: CoreReport) async -> HeartbeatResult {
         guard let step = await performOnCore({ self.heartbeatExchange.apply(reply, to: $0) }) else { return .stopped }
         updateLinks(after: reply, report)
-        let responded = HeartbeatResult.responded(next: reply.nextMilliseconds)
+        let responded = HeartbeatResult.responded(nextInMilliseconds: reply.nextMilliseconds)
         if step != .ignored { network.update(missedBy: reply.missedBy ?? []) }
         switch step {
         case .ignored: return responded
-        case .wait(let milliseconds): return .responded(next: milliseconds)
+        case .wait(let milliseconds): return .responded(nextInMilliseconds: milliseconds)
         case .replaced: return .stopped
         case .accepted: break
         case .newIdentity(let identity):

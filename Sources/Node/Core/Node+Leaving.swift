@@ -5,7 +5,7 @@ import Synchronization
 
 /// Graceful shutdown of one node while the cluster keeps serving: see `Shutdown`.
 extension Node {
-    private static let stopNoticeMilliseconds = 1_000
+    private static let stopNoticeTimeoutMilliseconds = 1_000
     private static let drainMilliseconds: UInt64 = 500
 
     /// Transfers the node's leaderships to other replicas, and ensures that the controller stops directing clients
@@ -14,16 +14,16 @@ extension Node {
     public func leave() async {
         heartbeatTimer.wakeEarly()
         await core.transferLeadership()
-        await stopNotice.waitUntilNotified(timeout: .milliseconds(Node.stopNoticeMilliseconds))
+        await stopNoticeLink.waitUntilNotified(timeout: .milliseconds(Node.stopNoticeTimeoutMilliseconds))
     }
 
     /// Finishes the operations that peers have forwarded, and ensures that no message is in flight in either direction.
     /// If a link closed with a write's reply in flight, that write's outcome would be unknown.
     func drainPeers() async {
         await core.drainOperations()
-        // Each peer gets two requests, one after the other, and links keep messages in order. A peer's first reply
-        // therefore arrives after everything that it sent before it learned that this node accepts no more operations.
-        // Its second reply shows that it has received this node's rejections of those operations.
+        // Each peer gets two requests, one after the other, and a link keeps requests and replies in order. A peer's
+        // first reply therefore arrives after everything that it sent before it learned that this node accepts no more
+        // operations. Its second reply shows that it has received this node's rejections of those operations.
         for _ in 0..<2 {
             guard let connected = await core.report()?.connectedPeers, !connected.isEmpty else { return }
             let deadline = Clocks.monotonicMilliseconds() + Node.drainMilliseconds

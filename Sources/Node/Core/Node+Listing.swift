@@ -31,12 +31,12 @@ extension Node {
             let isNearDeadline: Bool =
                 Clocks.monotonicMilliseconds() + Self.peerRequestTimeoutMilliseconds / 2 > deadline
             for (node, partitions, reply) in await requestPages(groups.led, request, deadline: deadline) {
-                guard case .list(let entries, let reach, let unavailable)? = reply else {
+                guard case .list(let entries, let resumeAfter, let unavailable)? = reply else {
                     if !isNearDeadline { core.enqueue(.invalidateLeader(node, partitions)) }
                     remaining += partitions
                     continue
                 }
-                merged.add(entries, reach: reach, except: Set(unavailable))
+                merged.add(entries, resumeAfter: resumeAfter, except: Set(unavailable))
                 unavailablePartitions += unavailable.map { (node, $0) }
                 remaining += unavailable
             }
@@ -55,7 +55,7 @@ extension Node {
             previouslyRemaining = remaining
             do { try await Task.sleep(for: .milliseconds(min(delay, deadline - now))) } catch { break }
         }
-        if isAnyDiskFull, request.acceptsUncommitted { merged.add(merged.uncommitted, reach: nil, except: []) }
+        if isAnyDiskFull, request.acceptsUncommitted { merged.add(merged.uncommitted, resumeAfter: nil, except: []) }
         if !isAnyDiskFull, !Task.isCancelled {
             recordListingFailure(in: remaining, begunAt: deadline - Self.peerRequestTimeoutMilliseconds)
         }
@@ -151,7 +151,7 @@ private struct LeaderPageMerge {
     }
 
     /// Adds a leader's page. `end` is the key up to which the leader examined all keys; `nil` if no keys follow.
-    mutating func add(_ page: [KeyRecord], reach end: Key?, except unavailable: Set<PartitionID>) {
+    mutating func add(_ page: [KeyRecord], resumeAfter end: Key?, except unavailable: Set<PartitionID>) {
         if let end { completeUpTo = min(completeUpTo ?? end, end) }
         guard !unavailable.isEmpty else { return entries += page }
         for entry in page {
@@ -173,7 +173,7 @@ private struct LeaderPageMerge {
             end = sorted.last?.key
         }
         return ListReply(
-            entries: sorted.map { ListReply.Entry(key: $0.key, record: $0.record) }, reach: end,
+            entries: sorted.map { ListReply.Entry(key: $0.key, record: $0.record) }, resumeAfter: end,
             incomplete: incomplete)
     }
 }

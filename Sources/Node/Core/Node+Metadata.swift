@@ -11,10 +11,10 @@ extension Node {
     package static func metadataNames(in backend: any StorageBackend, partitions: Int) throws(StorageError) -> [String]
     {
         var names = [ClusterState.identityMetadataKey, ClusterState.fenceMetadataKey, NodeStorage.mapHeaderKey]
-        for set in 0...1 {
+        for mapPartSet in 0...1 {
             var part = 0
-            while try backend.metadata(.node, NodeStorage.mapPartKey(set, part)) != nil {
-                names.append(NodeStorage.mapPartKey(set, part))
+            while try backend.metadata(.node, NodeStorage.mapPartKey(mapPartSet, part)) != nil {
+                names.append(NodeStorage.mapPartKey(mapPartSet, part))
                 part += 1
             }
         }
@@ -22,7 +22,7 @@ extension Node {
             RollbackGuard.historyName, PeerMarks.metadataName, ClusterState.leftBehindMetadataKey,
             ClusterState.lastServedMetadataKey,
         ]
-        names += (0..<partitions).map { PartitionStore.quarantineName(of: PartitionID(UInt16($0))) }
+        names += (0..<partitions).map { PartitionStore.quarantineMetadataName(of: PartitionID(UInt16($0))) }
         return names + (try SystemImage.metadataNames(in: backend))
     }
 }

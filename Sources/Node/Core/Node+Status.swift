@@ -10,7 +10,7 @@ extension Node {
 
     private func status(from report: CoreReport) -> NodeStatus {
         let reasons = healthReasons(report)
-        let peers = (report.map?.nodes.count ?? 1) - 1
+        let peerCount = (report.map?.nodes.count ?? 1) - 1
         let backend = report.statistics?.backend
         let label = settings.backendLabel
         let isIsolated = isIsolatedFromPeers(report)
@@ -23,7 +23,7 @@ extension Node {
             reasons: reasons.map(\.message),
             replicas: report.replicaCount, leading: report.ledPartitions.count,
             leaderless: report.leaderlessReplicaCount,
-            connectedPeers: report.connectedPeers.count, peers: max(0, peers), keys: backend?.keys ?? 0,
+            connectedPeers: report.connectedPeers.count, peers: max(0, peerCount), keys: backend?.keys ?? 0,
             bytesOnDisk: backend?.bytesOnDisk ?? 0, bytesFree: backend?.bytesFree ?? 0,
             overlayBytes: report.overlayBytes, journalDurable: report.durablePosition, counters: counters(report),
             backendMetrics: (backend?.details ?? []).map {
@@ -122,38 +122,40 @@ extension Node {
         func counter(_ name: String, _ help: String, _ value: UInt64) -> NodeStatus.Counter {
             NodeStatus.Counter(name: name, help: help, value: value)
         }
-        let core = report.counters
+        let coreCounters = report.counters
         let scrub = report.statistics?.scrub ?? ScrubMetrics()
         let network = network.counters
         let corruption = report.storageHealth.corruption
         return [
-            counter("reads", "Reads started on this node.", core.reads),
-            counter("writes", "Writes started on this node.", core.writes),
-            counter("forwarded", "Operations forwarded to another node.", core.forwarded),
-            counter("refused", "Operations rejected without being applied.", core.rejected),
-            counter("unknown", "Writes whose outcome is unknown.", core.unknownOutcomes),
-            counter("machine_messages", "Replication messages received.", core.replicationMessages),
+            counter("reads", "Reads started on this node.", coreCounters.reads),
+            counter("writes", "Writes started on this node.", coreCounters.writes),
+            counter("forwarded", "Operations forwarded to another node.", coreCounters.forwarded),
+            counter("refused", "Operations rejected without being applied.", coreCounters.rejected),
+            counter("unknown", "Writes whose outcome is unknown.", coreCounters.unknownOutcomes),
+            counter("machine_messages", "Replication messages received.", coreCounters.replicationMessages),
             counter(
                 "dropped_while_full", "Replication messages dropped because the disk was full or too slow.",
-                core.droppedWhileFull),
+                coreCounters.droppedWhileFull),
             counter(
                 "misplaced_messages", "Peer messages dropped because their keys belong to another partition.",
-                core.misplacedMessages),
+                coreCounters.misplacedMessages),
             counter(
                 "damaged_records", "Records that failed verification and were replaced.", report.repairedRecordCount),
             counter("quarantines", "Times a replica on this node was quarantined as corrupt.", corruption.quarantines),
             counter("verification_mismatches", "Verified reads in which replicas disagreed.", corruption.mismatches),
             counter("scrub_records", "Records that the scrub has read and verified.", scrub.records),
             counter("scrub_bytes", "Bytes of keys and values that the scrub has read.", scrub.bytes),
-            counter("scrub_damaged", "Corrupt records found by the scrub or a listing.", core.scrubCorruptRecords),
+            counter(
+                "scrub_damaged", "Corrupt records found by the scrub or a listing.", coreCounters.scrubCorruptRecords),
             counter(
                 "scrub_inconsistent", "Partitions whose records differed from their digest.",
-                core.scrubInconsistentPartitions),
+                coreCounters.scrubInconsistentPartitions),
             counter("scrub_unreadable", "Partitions that the scrub could not read completely.", scrub.unreadable),
             counter("scrub_passes", "Passes of the scrub over the whole backend.", scrub.passes),
-            counter("engine_turns", "Iterations of the node's event loop.", core.turns),
-            counter("prefetched_reads", "Backend reads that ran on reader threads.", core.prefetchedReads),
-            counter("blocking_reads", "Reads of a slow backend that ran on the event loop.", core.blockingReads),
+            counter("engine_turns", "Iterations of the node's event loop.", coreCounters.turns),
+            counter("prefetched_reads", "Backend reads that ran on reader threads.", coreCounters.prefetchedReads),
+            counter(
+                "blocking_reads", "Reads of a slow backend that ran on the event loop.", coreCounters.blockingReads),
             counter("journal_syncs", "Syncs of the journal.", report.statistics?.journalSyncs ?? 0),
             counter("flushes", "Batches flushed to the backend.", report.statistics?.flushes ?? 0),
             counter(

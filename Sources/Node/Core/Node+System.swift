@@ -59,9 +59,10 @@ final class SystemPartitionAccess: SystemPartition {
     }
 
     func recordPeerAddress(_ heartbeat: Heartbeat) {
-        addresses.locked { if $0.recordAddress(heartbeat) { dial($0) } }
+        addresses.locked { if $0.recordAddress(heartbeat) { updateNetworkPeers($0) } }
     }
 
+    /// Records that the node `witness` has reported that a disaster recovery dropped this node from the cluster.
     func recordDrop(of node: NodeID, by witness: NodeID) {
         _ = core.enqueue(.perform { $0?.recordDrop(of: node, by: witness) })
     }
@@ -69,9 +70,11 @@ final class SystemPartitionAccess: SystemPartition {
     func updatePeers(from map: ClusterMap, excluding node: NodeID) {
         addresses.locked { book in
             book.update(map, excluding: node)
-            dial(book)
+            updateNetworkPeers(book)
         }
     }
 
-    private func dial(_ book: PeerAddressBook) { network.update(peers: book.peers.compactMap { PeerAddress($0) }) }
+    private func updateNetworkPeers(_ book: PeerAddressBook) {
+        network.update(peers: book.peers.compactMap { PeerAddress($0) })
+    }
 }

@@ -19,10 +19,10 @@ extension Node {
         var position = WatchCursor(cluster: cluster, partitions: settings.partitions)
         if let resumeCursor = request.after, resumeCursor.cluster == cluster,
             resumeCursor.versions.count == settings.partitions,
-            let after = await expandCursor(resumeCursor)
+            let expandedCursor = await expandCursor(resumeCursor)
         {
-            let watchedPartitions: Range<Int> = scope.partitions(of: settings.partitions)
-            position.versions[watchedPartitions] = after.versions[watchedPartitions]
+            let watchedPartitions: Range<Int> = scope.partitions(outOf: settings.partitions)
+            position.versions[watchedPartitions] = expandedCursor.versions[watchedPartitions]
         }
         let id: Int = watchInbox.join(scope, from: position, fastPath: request.fastPath)
         defer { watchInbox.leave(id) }

@@ -17,7 +17,7 @@ public final class Node: Sendable {
     let core: CoreLoop
     let network: any PeerTransport
     let controller: any ControllerLink
-    let stopNotice: StopNoticeLink
+    let stopNoticeLink: StopNoticeLink
     let logger: Logger
     let heartbeatTimer = HeartbeatTimer()
     let watchdog = CoreWatchdog()
@@ -51,7 +51,7 @@ public final class Node: Sendable {
         let storage = try NodeStorage(
             directory: directory, backend: backend, partitions: settings.partitions, settings: storageSettings,
             notify: { core.enqueue(.storage($0)) })
-        let positionAtStart = storage.durable
+        let journalPositionAtStart = storage.durablePosition
         let stored: ClusterState.Stored
         do {
             stored = try storage.boot(settings, newIncarnation: UInt64.random(in: 1...UInt64.max))
@@ -61,18 +61,18 @@ public final class Node: Sendable {
         }
         let network = try makeNetwork(stored.identity) { core.enqueue(.peer($0)) }
         self.settings = settings
-        stopNotice = StopNoticeLink(controller)
-        self.controller = stopNotice
+        stopNoticeLink = StopNoticeLink(controller)
+        self.controller = stopNoticeLink
         self.logger = logger
         self.network = network
         self.core = core
         watchInbox = WatchInbox { core.run { _ in } }
-        controllerSession = ControllerSession(directory: directory, positionAtStart: positionAtStart)
+        controllerSession = ControllerSession(directory: directory, positionAtStart: journalPositionAtStart)
         heartbeatExchange = HeartbeatExchange(
             settings: settings, session: controllerSession, clock: .system, logger: logger)
         diskSize = DiskSize(of: directory.path)
-        let board = SystemStatusBoard(map: stored.map, clock: .system)
-        systemAccess = SystemPartitionAccess(core: core, statusBoard: board, network: network)
+        let statusBoard = SystemStatusBoard(map: stored.map, clock: .system)
+        systemAccess = SystemPartitionAccess(core: core, statusBoard: statusBoard, network: network)
         if let map = stored.map {
             adopt(level: map.level)
             systemAccess.updatePeers(from: map, excluding: stored.identity.node)
@@ -81,7 +81,7 @@ public final class Node: Sendable {
             NodeCore(
                 settings: settings, storage: storage, stored: stored, links: network,
                 logger: logger, diskProbe: DiskProbe(directory: "\(directory.path)/.kv", logger: logger),
-                board: board, mailbox: core.run, watchInbox: watchInbox,
+                statusBoard: statusBoard, applicationMailbox: core.run, watchInbox: watchInbox,
                 requestHeartbeat: { heartbeatTimer.wakeEarly() })
         }
     }

@@ -208,22 +208,22 @@ public struct ListReply: Hashable, Sendable {
     /// The key after which the next page starts; `nil` on the last page. This page is complete up to this key, and more
     /// keys may follow. The key may be greater than the last entry, and there may be no entries at all, because a page
     /// also ends after 4 MiB of values, or after many deleted or corrupt records.
-    public var reach: Key?
+    public var resumeAfter: Key?
     /// The partitions that could not be read. Their keys are missing from this page.
     public var incomplete: [PartitionID]
     /// Whether the page is incomplete while a disk in the cluster is full. If no write quorum has space for a value,
     /// the value stays uncommitted, and its partition cannot be listed until the value is deleted or stored.
     package var isBlockedBySpace = false
 
-    public init(entries: [Entry], reach: Key?, incomplete: [PartitionID]) {
+    public init(entries: [Entry], resumeAfter: Key?, incomplete: [PartitionID]) {
         self.entries = entries
-        self.reach = reach
+        self.resumeAfter = resumeAfter
         self.incomplete = incomplete
     }
 
     /// The reply of a node that cannot list any partition.
     static func unavailable(partitionCount partitions: Int) -> ListReply {
-        ListReply(entries: [], reach: nil, incomplete: (0..<partitions).map { PartitionID(UInt16($0)) })
+        ListReply(entries: [], resumeAfter: nil, incomplete: (0..<partitions).map { PartitionID(UInt16($0)) })
     }
 }
 
@@ -287,7 +287,9 @@ public struct NodeStatus: Hashable, Sendable {
     public var leading: Int
     /// The number of partitions that have a replica on this node, but no leader known to this node.
     public var leaderless: Int
+    /// The number of other nodes to which this node has a link.
     public var connectedPeers: Int
+    /// The number of other nodes in the cluster map.
     public var peers: Int
     public var keys: UInt64
     public var bytesOnDisk: UInt64

@@ -6,9 +6,11 @@ public struct NodeSettings: Sendable {
     public var name: String
     public var clusterName: String
     public var policy: ReplicationPolicy
+    /// The number of partitions in the cluster.
     public var partitions: Int
     /// The `host:port` at which clients reach this node, as advertised to others.
     public var address: String
+    /// The `host:port` at which other nodes reach this node, as advertised to others.
     public var peerAddress: String
     /// `host:port` of the admin API, if this node can run the embedded controller.
     package var controlAddress: String?
@@ -32,6 +34,7 @@ public struct NodeSettings: Sendable {
     public var maximumValueLength: Int
     /// The maximum number of client operations that are queued or running. Further ones are rejected as overloaded.
     public var maximumOperations: Int
+    /// The version of the software.
     public var version: String
     /// The settings of the partitions' replication state machines.
     public var machine: MachineSettings

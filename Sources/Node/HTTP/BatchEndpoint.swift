@@ -18,6 +18,7 @@ struct BatchEndpoint: FastPath {
     let service: KeyService
     let bodyLimits: BodyLimits
 
+    /// The maximum length of a body on the fast path. The general path handles longer bodies.
     let maximumBodyLength: Int = 64 << 10
 
     func respond(_ request: RequestContext) async throws -> Response {

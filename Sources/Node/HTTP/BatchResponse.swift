@@ -18,32 +18,32 @@ struct BatchResponse: Sendable {
 
     /// Responds with one document that has all results, in request order.
     func collect(_ run: BatchRun, completion: @escaping @Sendable (PreparedResponse) -> Void) {
-        encodeNextResults(of: run, isStreamed: false) { line, _ in completion(document(line, .json)) }
+        encodeNextResults(of: run, isStreamed: false) { body, _ in completion(makeResponse(body, .json)) }
     }
 
     /// Responds with JSON lines. Each line holds the results that have arrived since the previous line.
     func stream(_ run: BatchRun, on loop: any EventLoop, completion: @escaping @Sendable (PreparedResponse) -> Void) {
-        let timer: Scheduled<Void> = loop.scheduleTask(in: Self.coalescingDelay) { run.deliverEarly() }
+        let timer: Scheduled<Void> = loop.scheduleTask(in: Self.coalescingDelay) { run.stopHoldingResults() }
         encodeNextResults(of: run, isStreamed: true) { line, isLast in
             timer.cancel()
-            var document: PreparedResponse = document(line, .jsonLines)
+            var response: PreparedResponse = makeResponse(line, .jsonLines)
             if !isLast {
-                document.fields = HTTPField.noProxyBuffering
-                document.nextPart = {
+                response.fields = HTTPField.noProxyBuffering
+                response.nextPart = {
                     await withCheckedContinuation { continuation in
                         encodeNextResults(of: run, isStreamed: true) { continuation.resume(returning: ($0, $1)) }
                     }
                 }
             }
-            completion(document)
+            completion(response)
         }
     }
 
-    private func document(_ body: [UInt8], _ type: PreparedResponse.ContentType) -> PreparedResponse {
-        var document = PreparedResponse(.ok, contentType: type, body: body)
+    private func makeResponse(_ body: [UInt8], _ type: PreparedResponse.ContentType) -> PreparedResponse {
+        var response = PreparedResponse(.ok, contentType: type, body: body)
         lease.forceResize(to: body.count)
-        document.lease = lease
-        return document
+        response.lease = lease
+        return response
     }
 
     private func encodeNextResults(
@@ -69,7 +69,7 @@ struct BatchResponse: Sendable {
             json.result(of: items[index], index: isStreamed ? index : nil, leader: leader) { () throws(Problem) in
                 guard let result else { throw StatusMapping.responseFullProblem }
                 // JSON escaping may have made the values written so far longer than the memory reserved for them.
-                if case .value = result.outcome { try lease.require(length + result.outcome.valueBytes) }
+                if case .value = result.outcome { try lease.requireTotal(length + result.outcome.valueBytes) }
                 return result
             }
         }

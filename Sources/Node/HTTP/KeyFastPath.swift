@@ -71,7 +71,7 @@ private struct Responder: ResultReceiver {
             // JSON escaping can turn a value that was too small for a lease into a response that needs one.
             if lease == nil, response.body.count > MemoryBudget.exemptBytes {
                 let lease = MemoryLease(service.responseBudget, readOnlyTokenName: readOnlyTokenName)
-                try lease.require(response.body.count)
+                try lease.requireTotal(response.body.count)
                 response.lease = lease
             }
         } catch {

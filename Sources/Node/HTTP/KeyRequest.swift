@@ -75,7 +75,7 @@ struct KeyRequest {
             }
         let query = try QueryParameters(head.query, allowed: verbParameters + ["node", "timeout"])
         timeout = try query.timeout()
-        isLocal = try query.isLocal(service)
+        isLocal = try query.parseIsLocalRead(service)
         isTraced = try query.boolean("trace") ?? false
         if try query.boolean("raw") == true { accept = "application/octet-stream" }
         ttl = query.bytes("ttl")
@@ -166,7 +166,7 @@ extension QueryParameters {
     }
 
     /// Whether the client requested a local read, which uses only this node's replicas. Also calls `checkNode`.
-    func isLocal(_ service: KeyService) throws(Problem) -> Bool {
+    func parseIsLocalRead(_ service: KeyService) throws(Problem) -> Bool {
         try checkNode(service)
         switch try text("consistency") {
         case nil, "linearizable": return false

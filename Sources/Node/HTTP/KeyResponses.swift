@@ -26,7 +26,7 @@ extension KeyRequest {
                 if case .delete = operation { return deleteResponse(result.leader) }
                 var response = PreparedResponse(status, version: version, leader: result.leader, contentType: .json)
                 response.body = successBody(version, acks: acks, required: required, value: value) { json in
-                    if isTraced { json.path(path, entryNode: node, leader: result.leader) }
+                    if isTraced { json.writeTraceField(path, entryNode: node, leader: result.leader) }
                 }
                 return response
             }
@@ -42,7 +42,9 @@ extension KeyRequest {
             throw try addingWeakTagHint(StatusMapping.conditionFailed(record.version), record.version)
         }
         let rawMediaType = "application/octet-stream"
-        let isRaw = accept.map { $0 != "*/*" && ($0 == rawMediaType || AcceptList($0).lists(rawMediaType)) } ?? false
+        let isRaw =
+            accept.map { $0 != "*/*" && ($0 == rawMediaType || AcceptList($0).explicitlyAccepts(rawMediaType)) }
+            ?? false
         var response = PreparedResponse(.ok, version: record.version, leader: leader)
         response.isJSONForm = !isRaw && jsonFormHasOwnETag
         response.variesByAccept = true
@@ -115,7 +117,7 @@ extension JSONWriter {
 
     /// Writes the `path` field of a traced write: the node that received the request, the leader, and when each replica
     /// stored the write. The times are included only if the node that received the request is the key's leader.
-    mutating func path(_ path: WritePath?, entryNode: String, leader: String?) {
+    mutating func writeTraceField(_ path: WritePath?, entryNode: String, leader: String?) {
         name("path")
         beginObject()
         name("asked")

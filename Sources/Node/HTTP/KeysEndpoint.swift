@@ -25,7 +25,7 @@ struct KeysEndpoint {
             prefix: query.bytes("prefix") ?? [], delimiter: query.bytes("delimiter"),
             limit: try query.integer("limit", in: ServiceLimits.pageSizeRange) ?? KeysEndpoint.defaultLimit,
             after: try KeysEndpoint.cursor(query), includesValues: includesValues, previewBytes: preview,
-            isLocal: try query.isLocal(service), range: try Self.range(query))
+            isLocal: try query.parseIsLocalRead(service), range: try Self.range(query))
         let listing = try await service.list(listingQuery, as: request.grant, lease: request.responseLease)
         let bytes = listing.entries.reduce(0) { $0 + ($1.record.value?.count ?? 0) }
         let body = await WorkOffloading.run(bytes: bytes) { listing.body(includesValues) }
@@ -36,6 +36,7 @@ struct KeysEndpoint {
         try KeyRange(start: query.bytes("start") ?? [], end: query.bytes("end") ?? [])
     }
 
+    /// Decodes the `cursor` parameter into the key after which to continue; `nil` if it is absent or empty.
     static func cursor(_ query: QueryParameters) throws(Problem) -> Key? {
         guard let text = query.bytes("cursor"), !text.isEmpty else { return nil }
         do {
@@ -67,7 +68,7 @@ extension Listing {
         json.endArray()
         json.name("prefixes")
         json.beginArray()
-        for prefix in prefixes { json.string(utf8: prefix) }
+        for prefix in groups { json.string(utf8: prefix) }
         json.endArray()
         json.name("next_cursor")
         if let next {

@@ -90,11 +90,11 @@ extension JSONScanner {
 }
 
 extension JSONWriter {
-    /// Writes the result of one operation of a batch or transaction. If `execute` throws a `Problem`, the problem is
+    /// Writes the result of one operation of a batch or transaction. If `getResult` throws a `Problem`, the problem is
     /// written as the result.
     mutating func result(
         of item: NamedOperation, index: Int? = nil, leader: String? = nil,
-        _ execute: () throws(Problem) -> OperationResult
+        _ getResult: () throws(Problem) -> OperationResult
     ) {
         beginObject()
         if let index {
@@ -110,7 +110,7 @@ extension JSONWriter {
         name("key")
         string(utf8: item.key.bytes)
         do throws(Problem) {
-            switch try StatusMapping.success(of: execute(), to: item.operation) {
+            switch try StatusMapping.success(of: getResult(), to: item.operation) {
             case .value(let record):
                 name("status")
                 integer(200)

@@ -59,7 +59,7 @@ public struct NodeHTTPServer: Service {
             eventLoopGroup: eventLoopGroup, logger: logger,
             clusterID: { await service.status().clusterID.map { String($0) } },
             // `clusterMap()` throws only if the node has no cluster map yet.
-            certificateGate: CertificateGate(members: { (try? await service.backups.clusterMap())?.nodes ?? [] }),
+            certificateGate: CertificateGate(clusterNodes: { (try? await service.backups.clusterMap())?.nodes ?? [] }),
             onBound: onBound)
     }
 

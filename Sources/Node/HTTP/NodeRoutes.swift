@@ -21,10 +21,11 @@ extension Routes {
         let readOrWrite = RequiredAccess.read(otherMethods: .write)
         let routes: [Route] = [
             Route(
-                "/kv/*", label: "kv", access: readOrWrite, inputs: RouteInputs.keyRoute,
+                "/kv/*", label: "kv", access: readOrWrite, inputs: RouteInputs.singleKeyRoute,
                 fastPath: usesFastPath ? KeyFastPath(service: service, bodyLimits: bodyLimits) : nil,
                 respond: key.respond),
-            Route("/keys", label: "keys", access: readOrWrite, inputs: RouteInputs.keysRoute, respond: keys.respond),
+            Route(
+                "/keys", label: "keys", access: readOrWrite, inputs: RouteInputs.keyRangeRoute, respond: keys.respond),
             Route("/count", label: "keys", access: readOrWrite, respond: PrefixEndpoint(service: service).count),
             Route(
                 "/ttl/*", label: "kv", access: readOrWrite, inputs: RouteInputs.ttlRoute,

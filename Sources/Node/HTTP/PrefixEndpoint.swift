@@ -45,11 +45,11 @@ struct PrefixEndpoint {
     ) async throws -> Response {
         try query.checkNode(service)
         let (after, pass) = try Self.decodeCursor(query)
-        let (progress, failure) = try await service.scan(
+        let (progress, failure) = try await service.countOrDelete(
             query.bytes("prefix") ?? [], range: try KeysEndpoint.range(query), after: after, pass: pass, action,
             timeout: try query.timeout(),
             as: request.grant)
-        if let failure { throw StatusMapping.problem(ofScan: failure) }
+        if let failure { throw StatusMapping.problem(ofPrefixOperation: failure) }
         var json = JSONWriter(capacity: 128)
         json.beginObject()
         json.name("count")

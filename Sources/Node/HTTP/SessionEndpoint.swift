@@ -66,6 +66,7 @@ struct SessionEndpoint {
         json.endObject()
     }
 
+    /// Returns the body's `ttl` and `operations` fields.
     private static func parse(_ body: ByteBuffer) throws(Problem) -> (Double, [SessionOperation]) {
         do {
             return try body.withJSON { (json: inout JSONScanner) throws(JSONError) in

@@ -62,8 +62,8 @@ package enum StatusMapping {
     /// - Throws: a `Problem` if the transaction was not applied, or its outcome is unknown.
     package static func results(
         of outcome: Outcome, to transaction: Transaction
-    ) throws(Problem) -> (isCommitted: Bool, outcomes: [Outcome]) {
-        if case .transacted(let isCommitted, let outcomes) = outcome { return (isCommitted, outcomes) }
+    ) throws(Problem) -> (comparisonsHeld: Bool, outcomes: [Outcome]) {
+        if case .transacted(let comparisonsHeld, let outcomes) = outcome { return (comparisonsHeld, outcomes) }
         do throws(Problem) {
             _ = try success(of: OperationResult(outcome: outcome, leader: nil), to: .transaction(transaction))
         } catch {
@@ -79,12 +79,12 @@ package enum StatusMapping {
 
     /// The problem for `SessionResult.failed`.
     package static func problem(of result: OperationResult, to operation: SessionOperation) -> Problem {
-        do { _ = try success(of: result, to: operation.asWrite) } catch { return error }
+        do { _ = try success(of: result, to: operation.standInPut) } catch { return error }
         return unexpectedResultProblem
     }
 
-    /// The problem for a failed count or delete of the keys with a prefix (`KeyService.scan`).
-    package static func problem(ofScan failure: Outcome) -> Problem {
+    /// The problem for a failed count or delete of the keys with a prefix (`KeyService.countOrDelete`).
+    package static func problem(ofPrefixOperation failure: Outcome) -> Problem {
         if case .rejected(let rejection) = failure { return rejectionProblem(rejection, isWrite: true) }
         return Problem(
             .gatewayTimeout, "outcome_unknown",

@@ -73,7 +73,8 @@ struct TransactionEndpoint: FastPath {
             }
             do throws(ServiceError) {
                 try service.transact(
-                    transaction, timeout: timeout, as: grant, lease: lease, expansion: JSONWriter.maximumExpansion,
+                    transaction, timeout: timeout, as: grant, lease: lease,
+                    encodingExpansion: JSONWriter.maximumExpansion,
                     completion: finish)
             } catch {
                 throw Problem(error)
@@ -90,14 +91,14 @@ extension TransactionBody {
     fileprivate func prepareResponse(of outcome: Outcome, _ transaction: Transaction) throws(Problem)
         -> PreparedResponse
     {
-        let (isCommitted, outcomes) = try StatusMapping.results(of: outcome, to: transaction)
+        let (comparisonsHeld, outcomes) = try StatusMapping.results(of: outcome, to: transaction)
         var json = JSONWriter(capacity: 64 + outcomes.count * 128)
         json.beginObject()
         json.name("committed")
-        json.boolean(isCommitted)
+        json.boolean(comparisonsHeld)
         json.name("results")
         json.beginArray()
-        for (item, outcome) in zip(isCommitted ? then : otherwise, outcomes) {
+        for (item, outcome) in zip(comparisonsHeld ? then : otherwise, outcomes) {
             json.result(of: item) { OperationResult(outcome: outcome, leader: nil) }
         }
         json.endArray()

@@ -34,11 +34,11 @@ struct WatchEndpoint {
         // reject an unknown query parameter.
         let reportsProgress: Bool = request.headers[.accept]?.contains("progress=true") == true
         let watch = try WatchEndpoint.parse(request, query)
-        let admitted = try await service.watch(watch, as: request.grant, isStillGranted: request.isStillGranted)
+        let admittedWatch = try await service.watch(watch, as: request.grant, isStillGranted: request.isStillGranted)
         let encoder = WatchEventEncoder(
             includesValues: watch.values, reportsProgress: reportsProgress,
             positionReporter: WatchPositionReporter(
-                admitted.makeIDEncoder(for: request.grant), heartbeatInterval: heartbeatInterval)
+                admittedWatch.makeIDEncoder(for: request.grant), heartbeatInterval: heartbeatInterval)
         )
         let fastPath: WatchFastPath? = request.directStreamWriter.map { streamWriter in
             WatchFastPath(on: streamWriter.loop) { report in
@@ -49,7 +49,7 @@ struct WatchEndpoint {
         }
         return EventStreams.response { [lease = request.responseLease] writer in
             do {
-                try await admitted.run(fastPath: fastPath) { report in
+                try await admittedWatch.run(fastPath: fastPath) { report in
                     let bytes = report.changes.reduce(0) { $0 + ($1.record.value?.count ?? 0) }
                     if bytes >= WorkOffloading.minimumBytes { try await Self.reserve(bytes, in: lease) }
                     let text = await WorkOffloading.run(bytes: bytes) { encoder.encodeEvents(of: report) }
@@ -66,11 +66,11 @@ struct WatchEndpoint {
     private static func reserve(_ valueBytes: Int, in lease: MemoryLease) async throws {
         let deadline = ContinuousClock.now + memoryTimeout
         let bytes = valueBytes * JSONWriter.maximumExpansion
-        while !lease.reserveIfFree(bytes) {
+        while !lease.reserveTotalQuietly(bytes) {
             guard ContinuousClock.now < deadline else {
-                // `reserve` records a failure as a rejected request, whereas `reserveIfFree` does not. Only the last
-                // attempt therefore uses `reserve`.
-                if lease.reserve(bytes) { return }
+                // `reserveTotal` records a failure as a rejected request, whereas `reserveTotalQuietly` does not. Only
+                // the last attempt therefore uses `reserveTotal`.
+                if lease.reserveTotal(bytes) { return }
                 throw MemoryUnavailable()
             }
             try await Task.sleep(for: .milliseconds(20))

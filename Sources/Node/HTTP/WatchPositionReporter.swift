@@ -70,13 +70,13 @@ package struct WatchPositionReporter {
     /// Records that the report's position is being sent, and schedules the next heartbeat and ID. Returns the event ID;
     /// `nil` if the position has not changed.
     private mutating func advance(to report: WatchReport, now: ContinuousClock.Instant) -> String? {
-        let (bytes, cost) = idEncoder.encode(positionAfter: report)
+        let (bytes, cursorLength) = idEncoder.encode(positionAfter: report)
         let id = report.cursor == lastCursor ? nil : String(decoding: Base64.encodeURLSafe(bytes), as: UTF8.self)
         lastCursor = report.cursor
         wasBehind = report.isBehind
         hasChangesSinceLastID = false
         nextHeartbeatAt = now + heartbeatInterval - Self.heartbeatTolerance
-        nextIDAt = now + .milliseconds(id == nil ? 100 : min(1_000, 100 + cost / 3))
+        nextIDAt = now + .milliseconds(id == nil ? 100 : min(1_000, 100 + cursorLength / 3))
         return id
     }
 }

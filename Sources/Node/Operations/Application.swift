@@ -47,11 +47,13 @@ package protocol PartitionReader: AnyObject {
     /// MiB. An unreadable record is `nil`.
     /// - Throws: if the node is stopping.
     func read(_ keys: [Key]) throws -> [Record?]
-    /// Returns one page of keys that have an unexpired value, and as `reach` the last key examined (`nil` at the end).
-    /// Returns `nil` if a record is unreadable.
-    /// - Parameter wall: the time for evaluating expiry, in milliseconds since 1970.
+    /// Returns one page of keys that have an unexpired value, and as `resumeAfter` the last key examined (`nil` at the
+    /// end). Returns `nil` if a record is unreadable.
+    /// - Parameter wallTime: the time for evaluating expiry, in milliseconds since 1970.
     /// - Throws: if the node is stopping.
-    func keys(prefix: [UInt8], after: Key?, limit: Int, liveAt wall: UInt64) throws -> (keys: [Key], reach: Key?)?
+    func keys(prefix: [UInt8], after: Key?, limit: Int, liveAt wallTime: UInt64) throws -> (
+        keys: [Key], resumeAfter: Key?
+    )?
 }
 
 /// The services that a node provides to a `PartitionApplication`, for one leadership of one partition.
@@ -62,6 +64,7 @@ package protocol ApplicationHost: AnyObject {
     var wallMilliseconds: UInt64 { get }
     /// The reader for use on the event loop. It blocks on the backend, so avoid it while `areReadsSlow`.
     var reader: any PartitionReader { get }
+    /// Whether lookups in the backend are currently too slow to run on the event loop.
     var areReadsSlow: Bool { get }
     /// The cluster level, as last known to this node.
     var clusterLevel: Int { get }
@@ -101,8 +104,8 @@ package protocol ApplicationHost: AnyObject {
     /// The identity of this leadership once it has ended, which `PartitionApplication.stop` can read. It stays `nil` if
     /// the leadership left the tombstone of an expired key uncommitted.
     var endedLeadership: EndedLeadership? { get }
-    /// Whether this leadership is the direct successor of `end`: no other leader has committed anything in between, and
-    /// this leader was elected so recently that none of its expirations has become too old for `takeExpirations`. The
-    /// result is `nil` while it depends on replicas that have not responded yet.
-    func directlyFollows(_ end: EndedLeadership) -> Bool?
+    /// Whether this leadership is the direct successor of `predecessor`: no other leader has committed anything in
+    /// between, and this leader was elected so recently that none of its expirations has become too old for
+    /// `takeExpirations`. The result is `nil` while it depends on replicas that have not responded yet.
+    func directlyFollows(_ predecessor: EndedLeadership) -> Bool?
 }

@@ -22,5 +22,5 @@ package struct Expiration: Hashable, Sendable {
     }
 
     /// The approximate size of this expiration in memory.
-    package var bytes: Int { key.bytes.count + valuePrefix.count + 64 }
+    package var memoryBytes: Int { key.bytes.count + valuePrefix.count + 64 }
 }

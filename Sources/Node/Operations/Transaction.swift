@@ -48,7 +48,7 @@ public struct Transaction: Hashable, Sendable {
     public var readLimit: UInt32?
     /// Whether the puts only rewrite records from which an application has removed data, so that a full disk may accept
     /// them. This flag is never sent to another node.
-    package var isRemoval = false
+    package var putsOnlyRemoveData = false
 
     public init(tests: [Test], then: [Operation], otherwise: [Operation]) {
         self.tests = tests

@@ -13,8 +13,8 @@ public enum PeerEvent: Sendable {
 
 /// The links to other nodes, as seen by the node's core. A simulator replaces the sockets.
 public protocol PeerLinks: Sendable {
-    /// Queues messages, in order, without waiting. They are dropped if there is no connection or its queue is full.
-    /// That is safe, because every sender resends messages that get no reply.
+    /// Queues messages without waiting. They are dropped if there is no connection or its queue is full. That is safe,
+    /// because every sender resends messages that get no reply.
     func send(_ messages: [PeerMessage], to node: NodeID)
 
     /// Whether a queue to the peer is at least half full. Large read results are then rejected, so that the other half

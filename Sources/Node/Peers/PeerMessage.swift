@@ -94,10 +94,10 @@ public struct WatchedPartition: Hashable, Sendable {
 public enum PeerReply: Hashable, Sendable {
     case outcome(Outcome)
     /// A page of a listing. `unavailable` lists the requested partitions that this node does not lead, or currently
-    /// cannot list completely because a record is corrupt or writes are stalled. `reach` is the key up to which all
-    /// keys were examined, or `nil` if no keys follow. `reach` may be greater than the last entry's key, and the page
-    /// may have no entries.
-    case list([KeyRecord], reach: Key?, unavailable: [PartitionID])
+    /// cannot list completely because a record is corrupt or writes are stalled. `resumeAfter` is the key up to which
+    /// all keys were examined, or `nil` if no keys follow. `resumeAfter` may be greater than the last entry's key, and
+    /// the page may have no entries.
+    case list([KeyRecord], resumeAfter: Key?, unavailable: [PartitionID])
     /// An encoded watch checkpoint; empty if the node does not have the checkpoint.
     case cursor([UInt8])
     case replica(ReplicaReply)

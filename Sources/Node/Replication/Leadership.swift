@@ -29,6 +29,7 @@ struct Leadership: Sendable {
     var waiters = WaitingOperations()
     var keyReservation = KeyReservation()
     var confirmation: ConfirmationRounds
+    /// Selects the followers that get each confirmation round.
     var routing = RoundRouting()
 
     // The state for learning each key's chosen record.
@@ -39,7 +40,7 @@ struct Leadership: Sendable {
     /// The other members' responses to queries, by round.
     var queryResponses = ResponseProgress()
     /// The chosen records that are being copied to every member set during a move.
-    var copies: [Key: KeyCopy] = [:]
+    var copiesForMove: [Key: KeyCopy] = [:]
     var sync: Sync?
 
     // The progress of the other members.
@@ -70,7 +71,7 @@ struct Leadership: Sendable {
         digestAtElection =
             replica.electorate.index(of: replica.localNode).flatMap { candidacy.digests[$0] } ?? turn.store.digest
         electedAt = turn.now
-        confirmation = ConfirmationRounds(members: memberCount, now: turn.now)
+        confirmation = ConfirmationRounds(memberCount: memberCount, now: turn.now)
         peers = [PeerProgress](repeating: PeerProgress(), count: memberCount)
         tombstonesQueriedAt = turn.now
         digestsComparedAt = turn.now
@@ -94,7 +95,7 @@ struct Leadership: Sendable {
 
     /// Whether this leader plans to step down and all its proposals are chosen. A drained leader sends no further
     /// messages.
-    var isDrained: Bool { plannedStepDown != nil && proposals.unchosenCount == 0 }
+    var isDrainedForStepDown: Bool { plannedStepDown != nil && proposals.unchosenCount == 0 }
 
     var knowsAllKeys: Bool { knownKeys.isComplete }
 
@@ -106,11 +107,11 @@ struct Leadership: Sendable {
     ) {
         switch response {
         case .accepted(let sequence):
-            peers[index].votes.recordResponse(sequence, now: turn.now)
+            peers[index].ackProgress.recordResponse(sequence, now: turn.now)
             handleAccepted(sequence, by: index, of: &replica, in: &turn)
         case .applied(let sequences):
             for sequence in sequences.clamped(to: proposals.retained) {
-                peers[index].votes.recordResponse(sequence, now: turn.now)
+                peers[index].ackProgress.recordResponse(sequence, now: turn.now)
                 handleAccepted(sequence, by: index, of: &replica, in: &turn)
             }
         case .confirmed(let round):
@@ -131,7 +132,7 @@ struct Leadership: Sendable {
             for entry in copied where entry.version.ballot == ballot {
                 handleAccepted(entry.version.sequence, by: index, of: &replica, in: &turn)
             }
-            if !isDrained { continueRepair(of: &replica, in: &turn) }
+            if !isDrainedForStepDown { continueRepair(of: &replica, in: &turn) }
         case .walked(let round, let page):
             if sync?.round == round {
                 handleSyncPage(page, by: index, of: &replica, in: &turn)
@@ -163,10 +164,10 @@ struct Leadership: Sendable {
         resendProposals(of: &replica, in: &turn)
         tickTransactions(of: &replica, in: &turn)
         tickVerification(of: &replica, in: &turn)
-        guard !isDrained else { return }
+        guard !isDrainedForStepDown else { return }
         requestPromises(of: &replica, in: &turn)
         measureLocalDiskWait(now: turn.now)
-        commitDelay.tick(firstUncommitted: proposals.firstUnchosen, nextSequence: proposals.next, now: turn.now)
+        commitDelay.tick(firstUncommitted: proposals.firstUnchosen, nextSequence: proposals.nextSequence, now: turn.now)
         resendQueriesAndCopies(of: &replica, in: &turn)
         tickSync(of: &replica, in: &turn)
         startSyncIfPossible(of: &replica, in: &turn)
@@ -226,7 +227,8 @@ struct Leadership: Sendable {
         check.include(knownKeys.checkInvariants())
         check.include(transactions.checkInvariants(proposals: proposals))
         check.include(
-            waiters.checkInvariants(confirmation: confirmation, unchosen: proposals.firstUnchosen..<proposals.next))
+            waiters.checkInvariants(
+                confirmation: confirmation, unchosen: proposals.firstUnchosen..<proposals.nextSequence))
         check.require(!knowsAllKeys || sync == nil, else: "a sync is running although every key is known")
         check.require(knowsAllKeys || repair == nil, else: "a repair is running before every key is known")
         if let owner = keyReservation.owner {

@@ -21,6 +21,7 @@ public enum Input: Sendable {
     /// The connection to a peer closed, or the peer has stopped responding. This is a hint: the machine stops relying
     /// on that peer, and schedules an election if the peer was the leader.
     case peerLost(NodeID)
+    /// A peer that was reported with `peerLost` is reachable again.
     case peerBack(NodeID)
     /// The key's stored record failed verification, outside of any request for it.
     case corruptRecord(Key)
@@ -162,7 +163,7 @@ public struct MachineSettings: Hashable, Sendable {
     public var rangeKeys = 64
     /// The most keys of one operation whose versions the leader sends to its followers for verification in one
     /// confirmation round.
-    public var claimKeys: Int = 1_024
+    public var maximumKeysPerVerification: Int = 1_024
     /// The size limit of the transactions in flight, in bytes. At the limit, further transactions wait, because one
     /// transaction record lists all transactions in flight.
     package var maximumTransactionBytes = 4 << 20

@@ -85,6 +85,7 @@ public enum Message: Hashable, Sendable {
     case recentVersionsFound(round: UInt64, RecentVersions?)
     /// Checks whether the member has exactly this tombstone.
     case tombstone(Key, Version)
+    /// The response to `tombstone`: whether the member has verified that it holds exactly this tombstone.
     case tombstoneHeld(Key, Version, holds: Bool)
     /// Purge this tombstone, because all members have exactly this one.
     case purge(Key, Version)

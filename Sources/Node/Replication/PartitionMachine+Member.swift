@@ -87,7 +87,7 @@ extension PartitionMachine {
             }
             guard leadership?.ballot == header.ballot else { return }
             leadership?.handleResponse(message, by: index, of: &replica, in: &turn)
-            if leadership?.isDrained == true { stepDownIfDrained(in: &turn) }
+            if leadership?.isDrainedForStepDown == true { stepDownIfDrained(in: &turn) }
         }
     }
 

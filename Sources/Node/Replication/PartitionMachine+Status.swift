@@ -67,12 +67,12 @@ extension PartitionMachine {
         let proposals: Proposals = leadership.proposals
         // Skip the withheld writes of transactions: they are not sent to any member until their transaction is chosen.
         let oldest: UInt64 =
-            (proposals.firstUnchosen..<proposals.next).first {
+            (proposals.firstUnchosen..<proposals.nextSequence).first {
                 !proposals.isChosen($0) && proposals[$0].transactionRole != .withheld
             }
-            ?? proposals.next
+            ?? proposals.nextSequence
         return replica.electorate.nodes.enumerated().filter { index, _ in
-            oldest < proposals.next
+            oldest < proposals.nextSequence
                 ? proposals.acks(of: oldest) & Electorate.bit(at: index) == 0
                 : leadership.confirmation.lastRound(respondedBy: index) + 1 < leadership.confirmation.nextRound
         }.map(\.element)

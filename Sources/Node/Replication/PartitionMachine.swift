@@ -89,13 +89,13 @@ public struct PartitionMachine: Sendable {
         switch input {
         case .message(let from, let header, let message):
             receive(message, header, from: from, in: &turn)
-        case .operation(let id, let operation, let wall):
+        case .operation(let id, let operation, let wallTime):
             if leadership == nil {
                 let rejection: OperationRejection =
                     candidacy?.phase == .preparing ? .electing : .notLeader(leader: leader)
                 turn.respond(id, .rejected(rejection))
             }
-            leadership?.submit(id, operation, wallMilliseconds: wall, of: &replica, in: &turn)
+            leadership?.submit(id, operation, wallMilliseconds: wallTime, of: &replica, in: &turn)
         case .cancelAll(let ids):
             leadership?.cancel(ids, electorate: replica.electorate, in: &turn)
         case .membership(let membership):
@@ -144,7 +144,7 @@ public struct PartitionMachine: Sendable {
             resign(in: &turn)
         }
         if replica.integrity.saveQuarantineIfChanged(in: &turn.store) {
-            replica.keepsLeadershipUntil = 0
+            replica.nextTransferAllowedAt = 0
             turn.output.statusChanged = true
         }
     }

@@ -18,7 +18,7 @@ struct PeerProgress: Sendable {
     /// Limits how many unacknowledged requests are resent, and how often.
     var resendWindow = ResendWindow()
     /// The member's progress in acknowledging proposals, by their sequence numbers.
-    var votes = ResponseProgress()
+    var ackProgress = ResponseProgress()
     var isInSync: Bool { hasPromised && lackingBuckets == 0 }
 
     /// Records the member's promise.
@@ -47,11 +47,11 @@ extension Leadership {
     mutating func resendSoon() {
         proposals.resendSoon()
         for key in queries.keys { queries[key]?.sentAt = 0 }
-        for key in copies.keys { copies[key]?.sentAt = 0 }
+        for key in copiesForMove.keys { copiesForMove[key]?.sentAt = 0 }
         for index in peers.indices {
             peers[index].prepareSentAt = 0
             peers[index].resendWindow = ResendWindow()
-            peers[index].votes = ResponseProgress()
+            peers[index].ackProgress = ResponseProgress()
         }
         queryResponses = ResponseProgress()
         sync?.sentAt = 0

@@ -8,7 +8,7 @@ extension ReplicaState {
         store: inout some ReplicaStore
     ) {
         if !backups.isEmpty { backups.preserveOldRecord(key, storedVersion, before: record.version, store: store) }
-        recentChanges.record(key, from: storedVersion.reportedVersion, to: record.version)
+        recentChanges.addChange(key, from: storedVersion.reportedVersion, to: record.version)
         recentChanges.rememberRecord(key, record, origin)
         claims.recordWrite(key, record.version)
         let bucket = PartitionDigest.bucket(of: key)
@@ -21,7 +21,7 @@ extension ReplicaState {
             store.put(key, record, replacing: storedVersion)
         }
         integrity.recordWrite(
-            key, delta: store.sum(ofBucket: bucket) &- before, added: storedVersion.reportedVersion == nil ? 1 : 0)
+            key, delta: store.sum(ofBucket: bucket) &- before, countDelta: storedVersion.reportedVersion == nil ? 1 : 0)
     }
 
     /// Corrects the integrity check's `RangeSums` for the puts that could not look up the replaced version, because the
@@ -29,7 +29,7 @@ extension ReplicaState {
     mutating func resolveReplacedVersions(store: inout some ReplicaStore) {
         while let (key, replaced) = store.settleReplacement() {
             let removed: UInt64 = replaced.map { PartitionDigest.hash(key, $0, seed: store.digestSeed) } ?? 0
-            integrity.recordWrite(key, delta: 0 &- removed, added: replaced == nil ? 1 : 0)
+            integrity.recordWrite(key, delta: 0 &- removed, countDelta: replaced == nil ? 1 : 0)
             guard store.hasTimeInTurn else { return }
         }
     }
@@ -68,7 +68,9 @@ extension ReplicaState {
             // leader, because the newer record may have been chosen with this node's vote. Once this node has promised
             // a higher ballot than the newer record's, replacing that record is safe, because the later leader knows
             // every chosen record without this node's response.
-            if let newest = recentChanges.newest(of: key), newest > record.version, newest.ballot >= state.promised {
+            if let newest = recentChanges.newestVersion(of: key), newest > record.version,
+                newest.ballot >= state.promised
+            {
                 return false
             }
             put(key, record, replacing: .corrupt, store: &store)
@@ -91,10 +93,11 @@ extension ReplicaState {
     }
 
     mutating func purge(_ key: Key, replacing version: Version, store: inout some ReplicaStore) {
-        recentChanges.record(key, from: version, to: nil)
+        recentChanges.addChange(key, from: version, to: nil)
         store.purge(key, replacing: version)
         claims.recordWrite(key, nil)
-        integrity.recordWrite(key, delta: 0 &- PartitionDigest.hash(key, version, seed: store.digestSeed), added: -1)
+        integrity.recordWrite(
+            key, delta: 0 &- PartitionDigest.hash(key, version, seed: store.digestSeed), countDelta: -1)
     }
 
     mutating func wipe(store: inout some ReplicaStore) {
@@ -114,17 +117,18 @@ extension ReplicaState {
     mutating func promise(_ ballot: Ballot, store: some ReplicaStore) {
         recentChanges.beginBallot(ballot)
         state.promised = ballot
-        markRecentChanges(store: store)
+        setRecentChangesMark(store: store)
     }
 
-    mutating func markRecentChanges(store: some ReplicaStore) {
+    /// Marks this moment in `recentChanges`, so that the current versions can still be reported after later changes.
+    mutating func setRecentChangesMark(store: some ReplicaStore) {
         recentChanges.setMark(state.promised, digest: store.digest)
     }
 
     /// This node's digest at the time when it first promised the ballot `state.promised`; after a restart, the current
     /// digest.
     mutating func digestAtPromise(store: some ReplicaStore) -> PartitionDigest {
-        if recentChanges.mark?.ballot != state.promised { markRecentChanges(store: store) }
+        if recentChanges.mark?.ballot != state.promised { setRecentChangesMark(store: store) }
         return recentChanges.mark?.digest ?? store.digest
     }
 }

@@ -39,7 +39,7 @@ struct ReplicaState: Sendable {
     var stoppingNodes: [NodeID] = []
     /// The time until which this node does not try again to transfer its leadership because of a full disk or a
     /// quarantine.
-    var keepsLeadershipUntil: UInt64 = 0
+    var nextTransferAllowedAt: UInt64 = 0
     private var lastSyncRound: UInt64 = 0
     private var lastQueryRound: UInt64 = 0
 

@@ -48,7 +48,7 @@ package final class BackupService: Sendable {
             throw ServiceError(
                 .overloaded, "the leader of partition \(partition) is running too many backups; retry later")
         case .scanning, .scanned, .complete, .lost, .overflowed:
-            guard lease.add(reply.records.reduce(0) { $0 + BackupReply.cost(of: $1) }) else {
+            guard lease.reserveMore(reply.records.reduce(0) { $0 + BackupReply.cost(of: $1) }) else {
                 throw .responseBudgetExhausted
             }
             return reply

@@ -121,13 +121,13 @@ package final class BatchRun: Sendable {
         return (chainHeads, successors)
     }
 
-    /// Delivers the new results when all operations have finished or, after `deliverEarly`, as soon as any result is
-    /// available.
+    /// Delivers the new results when all operations have finished or, after `stopHoldingResults`, as soon as any result
+    /// is available.
     /// - Parameter consumer: called once, on any thread. It must not block.
     package func takeResults(_ consumer: @escaping Consumer) { update { $0.consumer = consumer } }
 
     /// Stops holding results back for the slowest operation.
-    package func deliverEarly() { update { $0.deliversEarly = true } }
+    package func stopHoldingResults() { update { $0.deliversEarly = true } }
 
     private func update(_ change: (inout State) -> Void) {
         let delivery: (consumer: Consumer, results: [Result], isLast: Bool)? = state.locked { state in

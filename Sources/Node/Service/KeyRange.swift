@@ -36,7 +36,7 @@ package struct KeyRange: Sendable {
         var page: ListReply = await node.list(request)
         guard let end else { return page }
         page.entries.removeAll { $0.key >= end }
-        if let pageEnd = page.reach, pageEnd >= end { page.reach = nil }
+        if let pageEnd = page.resumeAfter, pageEnd >= end { page.resumeAfter = nil }
         return page
     }
 

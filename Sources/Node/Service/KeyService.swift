@@ -80,7 +80,7 @@ public final class KeyService: Sendable {
         to receiver: some ResultReceiver
     ) throws(ServiceError) {
         try start(operation, keepsExpiry, timeout, grant) { result in
-            guard let large = self.admitIfLarge(result, grant) else { return receiver.receive(result, lease: nil) }
+            guard let large = self.reserveIfLarge(result, grant) else { return receiver.receive(result, lease: nil) }
             receiver.receive(large.result, lease: large.lease)
         }
     }
@@ -92,12 +92,12 @@ public final class KeyService: Sendable {
     ) throws(ServiceError) {
         try rules.check(operation, timeout: timeout, grant)
         guard keepsExpiry else { return node.submit(operation, timeoutMilliseconds: timeout, completion: completion) }
-        let write = KeyWrite(service: node, operation: operation, keepsExpiry: true, isTraced: false, timeout: timeout)
+        let write = KeyWrite(node: node, operation: operation, keepsExpiry: true, isTraced: false, timeout: timeout)
         Task { completion(await write.run().result) }
     }
 
     @usableFromInline
-    func admitIfLarge(_ result: OperationResult, _ grant: Grant) -> (result: OperationResult, lease: MemoryLease)? {
+    func reserveIfLarge(_ result: OperationResult, _ grant: Grant) -> (result: OperationResult, lease: MemoryLease)? {
         guard result.outcome.valueBytes > MemoryBudget.exemptBytes else { return nil }
         let lease = MemoryLease(responseBudget, readOnlyTokenName: grant.readOnlyTokenName)
         return (lease.reserveOrReject(result), lease)
@@ -119,7 +119,7 @@ public final class KeyService: Sendable {
             return (await node.read(key, timeout: timeout) { lease.reserveOrReject($0) }, nil)
         }
         let write = KeyWrite(
-            service: node, operation: operation, keepsExpiry: keepsExpiry, isTraced: isTraced, timeout: timeout)
+            node: node, operation: operation, keepsExpiry: keepsExpiry, isTraced: isTraced, timeout: timeout)
         return await write.run()
     }
 
@@ -143,7 +143,7 @@ public final class KeyService: Sendable {
         guard let record, let value = record.value, record.expiresAt == 0 || record.expiresAt > now() else {
             return nil
         }
-        guard lease.add(value.count) else { throw .responseBudgetExhausted }
+        guard lease.reserveMore(value.count) else { throw .responseBudgetExhausted }
         return record
     }
 
@@ -172,7 +172,7 @@ public final class KeyService: Sendable {
         try rules.check(batch: operations, timeout: timeout, grant)
         // Reserve memory for the results first, because once a write has run, its result cannot be replaced by a
         // rejection.
-        guard lease.add(operations.reduce(0) { $0 + ($1.key?.bytes.count ?? 0) + 128 }) else {
+        guard lease.reserveMore(operations.reduce(0) { $0 + ($1.key?.bytes.count ?? 0) + 128 }) else {
             throw .responseBudgetExhausted
         }
         // `window` is the maximum number of operations in flight. If values can be very large, an ordered batch gets a
@@ -202,16 +202,18 @@ public final class KeyService: Sendable {
         session operations: [SessionOperation], ttl: Double, timeout: Int, as grant: Grant, lease: MemoryLease
     ) async throws(ServiceError) -> [SessionResult] {
         try rules.check(session: operations, ttl: ttl, timeout: timeout, grant)
-        guard lease.add(operations.reduce(0) { $0 + $1.key.bytes.count + 128 }) else { throw .responseBudgetExhausted }
+        guard lease.reserveMore(operations.reduce(0) { $0 + $1.key.bytes.count + 128 }) else {
+            throw .responseBudgetExhausted
+        }
         return await SessionRun(
             node: node, expiresAt: now() + UInt64(ttl * 1_000), deadline: .now + .milliseconds(timeout), lease: lease
         ).run(operations)
     }
 
     /// Runs a transaction atomically. Unless this throws, `completion` is called once, on any thread.
-    /// - Parameter expansion: the worst-case ratio of a value's encoded length to its raw length.
+    /// - Parameter encodingExpansion: the worst-case ratio of a value's encoded length to its raw length.
     package func transact(
-        _ transaction: Transaction, timeout: Int, as grant: Grant, lease: MemoryLease, expansion: Int,
+        _ transaction: Transaction, timeout: Int, as grant: Grant, lease: MemoryLease, encodingExpansion: Int,
         completion: @escaping @Sendable (Outcome) -> Void
     ) throws(ServiceError) {
         try rules.check(transaction: transaction, timeout: timeout, grant)
@@ -222,8 +224,8 @@ public final class KeyService: Sendable {
         // whether the other nodes can parse such a limit.
         transaction.readLimit = nil
         TransactionRun(
-            service: node, transaction: transaction, valueLimits: valueLimits, lease: lease,
-            encodingExpansion: max(1, expansion), completion: completion
+            node: node, transaction: transaction, valueLimits: valueLimits, lease: lease,
+            encodingExpansion: max(1, encodingExpansion), completion: completion
         ).start(timeout: timeout)
     }
 
@@ -236,7 +238,7 @@ public final class KeyService: Sendable {
     /// Counts or deletes the next keys with a prefix. It is not atomic.
     /// - Returns: the progress, and any failure: a rejection if nothing was deleted, or the unknown outcome of a
     ///   delete.
-    package func scan(
+    package func countOrDelete(
         _ prefix: [UInt8], range: KeyRange = .all, after: Key?, pass: PrefixPass = .single, _ action: PrefixAction,
         timeout: Int, as grant: Grant
     ) async throws(ServiceError) -> (PrefixProgress, failure: Outcome?) {
@@ -261,7 +263,7 @@ public final class KeyService: Sendable {
             let subject = count == 1 ? "1 partition is" : "\(count) partitions are"
             throw ServiceError(.noPartition, "no keys were found, but \(subject) unavailable; retry later")
         }
-        guard !query.includesValues || lease.add(listing.valueBytes) else { throw .responseBudgetExhausted }
+        guard !query.includesValues || lease.reserveMore(listing.valueBytes) else { throw .responseBudgetExhausted }
         return listing
     }
 

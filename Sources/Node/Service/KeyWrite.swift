@@ -5,7 +5,7 @@ internal import KVProtocols
 /// Runs a single write that may need extra steps: a put that keeps the key's expiry, which is a read followed by a
 /// compare-and-swap, or a traced write, which reports when each replica stored it.
 struct KeyWrite {
-    let service: any NodeService
+    let node: any NodeService
     let operation: Operation
     /// Whether the value keeps the previous value's expiry.
     let keepsExpiry: Bool
@@ -20,7 +20,7 @@ struct KeyWrite {
         let deadline = ContinuousClock.now + .milliseconds(timeout)
         var remainingMilliseconds = timeout
         while remainingMilliseconds > 0 {
-            let readResult = await service.read(key, timeout: remainingMilliseconds) { result -> OperationResult in
+            let readResult = await node.read(key, timeout: remainingMilliseconds) { result -> OperationResult in
                 // Only the version and the expiry are needed while the write is in flight.
                 guard case .value(var record) = result.outcome else { return result }
                 record.value = []
@@ -46,7 +46,7 @@ struct KeyWrite {
     }
 
     private func send(_ operation: Operation, _ timeout: Int) async -> (result: OperationResult, path: WritePath?) {
-        guard isTraced else { return (await service.execute(operation, timeoutMilliseconds: timeout), nil) }
-        return await service.trace(operation, timeoutMilliseconds: timeout)
+        guard isTraced else { return (await node.execute(operation, timeoutMilliseconds: timeout), nil) }
+        return await node.trace(operation, timeoutMilliseconds: timeout)
     }
 }

@@ -14,7 +14,7 @@ package struct Listing: Sendable {
     /// The length of each entry's value before truncation, in bytes.
     package private(set) var valueSizes: [Int] = []
     /// The groups, each including its delimiter.
-    package private(set) var prefixes: [[UInt8]] = []
+    package private(set) var groups: [[UInt8]] = []
     /// Unavailable partitions, whose keys are missing.
     package private(set) var unavailablePartitions: Set<PartitionID> = []
     private(set) var valueBytes = 0
@@ -45,11 +45,11 @@ package struct Listing: Sendable {
     /// The key after which the next page starts; `nil` at the end.
     package var next: Key? { hasMore ? after : nil }
     var isEmpty: Bool { count == 0 }
-    private var count: Int { entries.count + prefixes.count }
+    private var count: Int { entries.count + groups.count }
 
     private mutating func add(_ page: ListReply) {
         unavailablePartitions.formUnion(page.incomplete)
-        hasMore = page.reach != nil
+        hasMore = page.resumeAfter != nil
         // With a preview, a page from the node fills up with complete values, but this listing keeps only their first
         // bytes and so still has space.
         needsAnotherPage = page.entries.isEmpty || previewBytes != nil
@@ -66,12 +66,12 @@ package struct Listing: Sendable {
                 after = entry.key
                 continue
             }
-            if prefixes.last != group { prefixes.append(group) }
+            if groups.last != group { groups.append(group) }
             after = Listing.greatestKey(withPrefix: group)
             needsAnotherPage = true
         }
         // The next page begins after everything that was examined, not only after the last entry.
-        if let reach = page.reach { after = max(after ?? reach, reach) }
+        if let resumeAfter = page.resumeAfter { after = max(after ?? resumeAfter, resumeAfter) }
     }
 
     private mutating func truncate(_ entry: ListReply.Entry) -> ListReply.Entry {

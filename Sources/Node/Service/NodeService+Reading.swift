@@ -24,7 +24,7 @@ extension MemoryLease {
         guard case .value = result.outcome else { return result }
         // The reservation includes the response's other fields, so that an admitted value is rarely rejected after it
         // was encoded.
-        return add(result.outcome.valueBytes + 256)
+        return reserveMore(result.outcome.valueBytes + 256)
             ? result : OperationResult(outcome: .rejected(.overloaded), leader: result.leader)
     }
 }

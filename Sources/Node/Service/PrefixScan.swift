@@ -106,12 +106,12 @@ struct PrefixScan: Sendable {
                 progress.count += page.entries.count
             } else if let failure = await delete(page.entries, &progress) {
                 guard case .rejected = failure, hasAdvanced else { return (progress, failure) }
-                // In the first of two passes, go on to the next page if any delete of this page succeeded. Keys whose
-                // deletes are waiting for space must not block the deletes that free space.
+                // In the first of two passes, continue with the next page if any delete of this page succeeded. Keys
+                // whose deletes are waiting for space must not block the deletes that free space.
                 guard progress.pass == .freeingSpace, progress.count > countBefore else { break }
             }
-            progress.after = page.reach
-            guard page.reach == nil else { continue }
+            progress.after = page.resumeAfter
+            guard page.resumeAfter == nil else { continue }
             if progress.pass == .freeingSpace {
                 (progress.pass, progress.after) = (.final, firstIncomplete?.after)
             } else {

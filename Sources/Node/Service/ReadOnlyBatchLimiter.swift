@@ -21,12 +21,14 @@ final class ReadOnlyBatchLimiter: Sendable {
     /// a `nil` release closure if the batch is not subject to the limit.
     func admit(_ count: Int, as grant: Grant, start: @escaping @Sendable (Result<Release?, ServiceError>) -> Void) {
         guard let tokenName = grant.readOnlyTokenName, count > 0 else { return start(.success(nil)) }
-        let isCounted: Bool = shortBatchOperations.locked { shares in
+        let isCountedByOperation: Bool = shortBatchOperations.locked { shares in
             guard count <= BatchRun.window, shares.admits(tokenName) else { return false }
             shares.add(count, for: tokenName)
             return true
         }
-        if isCounted { return start(.success { _ in self.shortBatchOperations.locked { $0.add(-1, for: tokenName) } }) }
+        if isCountedByOperation {
+            return start(.success { _ in self.shortBatchOperations.locked { $0.add(-1, for: tokenName) } })
+        }
         Task {
             do throws(ServiceError) { try await queue.enter(as: grant) } catch { return start(.failure(error)) }
             start(.success { if $0 { self.queue.leave(as: grant) } })

@@ -23,12 +23,12 @@ final class ReadQueue: Sendable {
         /// Assigns slots to the waiters whose share allows it, oldest first, and returns those waiters.
         mutating func admit() -> [Waiter] {
             var admitted: [Waiter] = []
-            while let (reader, waiters) = waiting.filter({ shares.admits($0.key) })
+            while let (tokenName, waiters) = waiting.filter({ shares.admits($0.key) })
                 .min(by: { $0.value[0].ticket < $1.value[0].ticket })
             {
                 admitted.append(waiters[0])
-                waiting[reader] = waiters.count > 1 ? Array(waiters.dropFirst()) : nil
-                shares.add(1, for: reader)
+                waiting[tokenName] = waiters.count > 1 ? Array(waiters.dropFirst()) : nil
+                shares.add(1, for: tokenName)
             }
             return admitted
         }

@@ -48,7 +48,7 @@ final class RequestRules: Sendable {
     }
 
     func check(session: [SessionOperation], ttl: Double, timeout: Int, _ grant: Grant) throws(ServiceError) {
-        try check(batch: session.map(\.asWrite), timeout: timeout, grant)
+        try check(batch: session.map(\.standInPut), timeout: timeout, grant)
         guard ServiceLimits.sessionTTLRange.contains(ttl) else {
             throw ServiceError(.badParameter, "the ttl of a session must be from 1 second to 100 years")
         }
@@ -187,6 +187,7 @@ final class RequestRules: Sendable {
         throw ServiceError(.badParameter, "\(name) must be from \(range.lowerBound) to \(range.upperBound)")
     }
 
+    /// Throws `.upgradeUnfinished`, with a message that starts with `failure`, if the cluster is below `level`.
     private func require(level: Int, _ failure: StaticString) throws(ServiceError) {
         guard node.level < level else { return }
         throw ServiceError(

@@ -16,8 +16,11 @@ public struct ServiceError: Error, Hashable, Sendable {
         case overloaded
         case tooManyStreams = "too_many_streams"
         case notReady = "not_ready"
+        /// The node does not know the replicas of the key's partition yet.
         case noMap = "no_map"
+        /// A partition that the request needs is unavailable.
         case noPartition = "no_partition"
+        /// The node has no replica of the key's partition.
         case notAMember = "not_a_member"
         case diskFull = "disk_full"
         case damaged

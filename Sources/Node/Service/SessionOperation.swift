@@ -18,7 +18,7 @@ package enum SessionOperation: Sendable {
 
     /// An ordinary put that stands in for this operation when permissions and limits are checked and errors are
     /// reported.
-    package var asWrite: Operation {
+    package var standInPut: Operation {
         guard case .put(_, let value) = self else { return .put(key, value: [], expiresAt: 0, .none) }
         return .put(key, value: value, expiresAt: 0, .none)
     }

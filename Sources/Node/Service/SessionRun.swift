@@ -6,10 +6,10 @@ internal import KVProtocols
 /// Runs the operations of one session request concurrently, each as a read and a compare-and-swap, under one deadline.
 struct SessionRun: Sendable {
     /// The number of operations that start at each timer tick.
-    private static let window: Int = 128
+    private static let operationsPerTick: Int = 128
     /// The interval between timer ticks. Each tick starts more operations even if none has finished, so that an
     /// unavailable partition cannot hold up the other keys.
-    private static let windowInterval: Duration = .milliseconds(50)
+    private static let tickInterval: Duration = .milliseconds(50)
 
     let node: any NodeService
     /// The expiry time for puts and renewals, in milliseconds since 1970.
@@ -21,7 +21,7 @@ struct SessionRun: Sendable {
     private var timedOutResult: SessionResult { .failed(OperationResult(outcome: .rejected(.timeout), leader: nil)) }
 
     /// Runs the operations, and returns their results in the same order. In the task group, a `nil` result is a timer
-    /// tick, which starts `window` operations. Any other result starts one more operation.
+    /// tick, which starts `operationsPerTick` operations. Any other result starts one more operation.
     func run(_ operations: [SessionOperation]) async -> [SessionResult] {
         await withTaskGroup(of: (index: Int, result: SessionResult)?.self) { tasks in
             var results = [SessionResult](repeating: timedOutResult, count: operations.count)
@@ -29,14 +29,14 @@ struct SessionRun: Sendable {
             tasks.addTask { nil }
             while let finished = await tasks.next() {
                 if let finished { results[finished.index] = finished.result }
-                for _ in 0..<(finished == nil ? Self.window : 1) {
+                for _ in 0..<(finished == nil ? Self.operationsPerTick : 1) {
                     guard let index = unstarted.popFirst() else { break }
                     tasks.addTask { (index, await run(operations[index])) }
                 }
                 guard finished == nil, !unstarted.isEmpty else { continue }
                 tasks.addTask {
                     // Cancellation only ends the wait early.
-                    try? await Task.sleep(for: Self.windowInterval)
+                    try? await Task.sleep(for: Self.tickInterval)
                     return nil
                 }
             }
@@ -93,6 +93,7 @@ struct SessionRun: Sendable {
         return .failed(OperationResult(outcome: .conditionFailed(current: record.version), leader: result.leader))
     }
 
+    /// Runs a write. Returns `nil` if its condition failed, so that the caller retries.
     private func write(_ operation: Operation, onSuccess success: SessionResult) async -> SessionResult? {
         let result: OperationResult = await node.execute(operation, timeoutMilliseconds: remainingMilliseconds)
         switch result.outcome {

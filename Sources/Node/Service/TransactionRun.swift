@@ -14,7 +14,7 @@ struct TransactionRun: Sendable {
     /// case.
     private static let readLimits: [UInt32] = [8 << 10, 128 << 10, 1 << 20]
 
-    let service: any NodeService
+    let node: any NodeService
     let transaction: Transaction
     let valueLimits: ValueLimits
     let lease: MemoryLease
@@ -28,15 +28,16 @@ struct TransactionRun: Sendable {
         let operation = Operation.transaction(transaction)
         let isWrite = operation.isWrite
         if isWrite, !(transaction.then.allSatisfy(\.isWrite) && transaction.otherwise.allSatisfy(\.isWrite)) {
-            if service.level >= ClusterLevel.transactionLimits {
+            if node.level >= ClusterLevel.transactionLimits {
                 return attempt(Self.readLimits[...], timeout: timeout)
             }
             // Older nodes cannot parse a read limit, so nothing is reserved in advance, and the response counts against
             // the budget only once it has arrived.
             if !lease.hasSpace() { return completion(.rejected(.overloaded)) }
         }
-        service.submit(operation, timeoutMilliseconds: timeout) { result in
-            completion(isWrite || lease.add(result.outcome.valueBytes) ? result.outcome : .rejected(.overloaded))
+        node.submit(operation, timeoutMilliseconds: timeout) { result in
+            completion(
+                isWrite || lease.reserveMore(result.outcome.valueBytes) ? result.outcome : .rejected(.overloaded))
         }
     }
 
@@ -45,11 +46,11 @@ struct TransactionRun: Sendable {
             limits.first.map { Int($0) }
             ?? max(Transaction.maximumReadBytes, valueLimits.limit(forAnyOf: transaction.keys))
         lease.forceResize(to: 0)
-        guard lease.add(bytes * encodingExpansion) else { return completion(.rejected(.overloaded)) }
+        guard lease.reserveMore(bytes * encodingExpansion) else { return completion(.rejected(.overloaded)) }
         var limited = transaction
         limited.readLimit = limits.first
         let startedAt = ContinuousClock.now
-        service.submit(.transaction(limited), timeoutMilliseconds: timeout) { result in
+        node.submit(.transaction(limited), timeoutMilliseconds: timeout) { result in
             guard case .rejected(.tooLarge) = result.outcome, !limits.isEmpty else { return completion(result.outcome) }
             let remainingMilliseconds = timeout - Int((ContinuousClock.now - startedAt) / .milliseconds(1))
             guard remainingMilliseconds > 0 else { return completion(.rejected(.timeout)) }

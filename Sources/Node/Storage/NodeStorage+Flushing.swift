@@ -7,24 +7,24 @@ extension NodeStorage {
         guard !isStopped else { return }
         switch event {
         case .durable(let position):
-            guard failure == nil, position > durable else { return }
-            durable = position
+            guard failure == nil, position > durablePosition else { return }
+            durablePosition = position
             journal.updatePacing()
             startPendingJob()
             // A flush that is blocked by a full disk can be merged with later deletes only while all journal entries
             // are durable (see `mergeBlockedFlush`). During a stream of deletes, this may be the only such moment.
-            if degradations.flushErrorCode != nil { startFlushIfDue() }
+            if degradationReasons.flushErrorCode != nil { startFlushIfDue() }
         case .flushed(let position):
             finishFlush(at: position)
             startFlushIfDue()
         case .failed(let error):
             if failure == nil { failure = error }
         case .journalFull(let error):
-            degradations.setJournalError(error)
+            degradationReasons.setJournalError(error)
         case .spaceReturned:
-            degradations.setJournalError(nil)
+            degradationReasons.setJournalError(nil)
         case .flushFailed(let error):
-            degradations.setFlushError(error)
+            degradationReasons.setFlushError(error)
         case .corruptState(let partition, _):
             // Rewrite the corrupt stored state from memory, because the next start would fail on it. The state in
             // memory is valid: it was verified when it was read, or was created by this process.
@@ -45,14 +45,16 @@ extension NodeStorage {
     /// Advances the time, which comes from a monotonic clock, and starts a flush if one is due. Called about every
     /// 10 ms.
     public func tick(nowMilliseconds now: UInt64) {
-        flushSchedule.tick(nowMilliseconds: now, appended: appended)
+        flushSchedule.tick(nowMilliseconds: now, appendedPosition: appendedPosition)
         unflushedBytesBeforeFull =
             diskCondition == .writable
             ? view.unflushedJournalBytes : min(unflushedBytesBeforeFull, view.unflushedJournalBytes)
         startFlushIfDue()
         pauseScrubIfBusy()
-        degradations.expireOversizedWrite(nowMilliseconds: nowMilliseconds)
-        degradations.detectHang(nowMilliseconds: nowMilliseconds, batchTimeout: batchTimeout) { flusher.batchDuration }
+        degradationReasons.expireOversizedWrite(nowMilliseconds: nowMilliseconds)
+        degradationReasons.detectHang(nowMilliseconds: nowMilliseconds, batchTimeout: batchTimeout) {
+            flusher.batchDuration
+        }
         view.prefetcher.tick(now: now)
     }
 
@@ -99,7 +101,8 @@ extension NodeStorage {
     /// begins the merged flush immediately, because the journal may need a segment that only a flush can release.
     /// - Returns: whether a flush was merged.
     private func mergeBlockedFlush() -> Bool {
-        guard view.isFlushing, degradations.flushErrorCode == .full, pendingFlushJob == nil, durable == appended,
+        guard view.isFlushing, degradationReasons.flushErrorCode == .full, pendingFlushJob == nil,
+            durablePosition == appendedPosition,
             !view.active.isEmpty, view.deferredLookups.isEmpty,
             // Merge early if many new entries (deletes, as the disk is full) have accumulated, so that they do not use
             // up the journal's space before a flush frees any.
@@ -110,7 +113,7 @@ extension NodeStorage {
     }
 
     /// Freezes the overlay's active generation (the changes since the last flush began), and returns a job that flushes
-    /// it. The job covers the journal up to `appended`.
+    /// it. The job covers the journal up to `appendedPosition`.
     func makeFlushJob() -> FlushJob {
         view.beginFlush()
         let generation = view.flushing
@@ -123,10 +126,10 @@ extension NodeStorage {
         var job = FlushJob(
             generation: generation, digests: digests, highestVersions: highestVersions,
             checkpoint: StorageCheckpoint(
-                position: appended, directoryID: directory.identity, digestSeed: settings.seed,
+                position: appendedPosition, directoryID: directory.identity, digestSeed: settings.seed,
                 partitionCount: view.states.count),
             limits: FlushJob.Limits(operations: settings.flushOperations, bytes: settings.flushBytes))
-        manifest.update(generation.changedPartitions, from: view, position: appended)
+        manifest.update(generation.changedPartitions, from: view, position: appendedPosition)
         // Below this cluster level, an older release could flush without updating the manifest (the checksums of all
         // partitions), so none is stored.
         if level >= ClusterLevel.verification { job.manifest = manifest }
@@ -136,7 +139,7 @@ extension NodeStorage {
             if parts > 1 { view.registerPartCounts[partition] = max(parts, view.registerPartCounts[partition] ?? 1) }
         }
         job.largeMetadataBytes = reserveUnitBytes
-        job.deletesFirst = degradations.flushErrorCode == .full
+        job.deletesFirst = degradationReasons.flushErrorCode == .full
         return job
     }
 
@@ -144,7 +147,7 @@ extension NodeStorage {
     /// entries that the journal loses in a crash. Such entries were never acknowledged, and their positions would be
     /// reused.
     private func startPendingJob() {
-        guard let job = pendingFlushJob, job.checkpoint.position <= durable else { return }
+        guard let job = pendingFlushJob, job.checkpoint.position <= durablePosition else { return }
         pendingFlushJob = nil
         flushInProgress.set(true)
         flusher.start(job)
@@ -158,10 +161,10 @@ extension NodeStorage {
         for (partition, time) in view.flushing.earliestExpiryByPartition {
             expirySearch?.scheduleSearch(PartitionID(UInt16(partition)), at: time)
         }
-        flusher.discard(view.endFlush())
+        flusher.freeInBackground(view.endFlush())
         flushedPosition = position
         flushInProgress.set(false)
-        degradations.setFlushError(nil)
+        degradationReasons.setFlushError(nil)
         checkForLowDisk()
         journal.release(upTo: position)
     }

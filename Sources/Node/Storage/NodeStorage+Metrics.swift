@@ -13,21 +13,21 @@ extension NodeStorage {
 
     /// Whether clients' writes should wait, because the overlay's memory exceeds `overlayLimitBytes`, or frequent
     /// rewrites of one key have made the unflushed part of the journal more than four times that large.
-    public var isOverLimit: Bool {
+    public var isOverOverlayLimit: Bool {
         exceedsOverlayLimit(settings.overlayLimitBytes)
     }
 
-    /// Whether records from peers should wait, too. Like `isOverLimit`, but at twice the limit.
-    public var isFarOverLimit: Bool { exceedsOverlayLimit(2 * settings.overlayLimitBytes) }
+    /// Whether records from peers should wait, too. Like `isOverOverlayLimit`, but at twice the limit.
+    public var isFarOverOverlayLimit: Bool { exceedsOverlayLimit(2 * settings.overlayLimitBytes) }
 
     /// Whether the backend currently accepts no writes and the overlay is full. Leadership should then move to other
     /// nodes.
-    public var isStuck: Bool { degradations.isBackendBlocked && isOverLimit }
+    public var isBackendBlockingWrites: Bool { degradationReasons.isBackendBlocked && isOverOverlayLimit }
 
     /// Whether a flush found corruption in the backend. Intact records can be read, but no writes may be accepted: the
     /// remedy is to start with an empty data directory, and entries that are only in the journal would be lost with the
     /// old directory.
-    public var isCorrupt: Bool { degradations.flushErrorCode == .damaged }
+    public var isCorrupt: Bool { degradationReasons.flushErrorCode == .damaged }
 
     /// Whether clients' writes, other than deletes, should wait for a flush, because the disk may not have space for
     /// more unflushed writes.
@@ -58,9 +58,9 @@ extension NodeStorage {
     package func spacePolicy(for bytes: Int) -> SpacePolicy {
         SpacePolicy(
             disk: diskCondition,
-            writeBuffer: !isOverLimit ? .belowLimit : isFarOverLimit ? .overTwiceLimit : .overLimit,
+            writeBuffer: !isOverOverlayLimit ? .belowLimit : isFarOverOverlayLimit ? .overTwiceLimit : .overLimit,
             flushBacklog: !isOverUnflushedLimit ? .belowLimit : isFarOverUnflushedLimit ? .overTwiceLimit : .overLimit,
-            isFlushBlocked: degradations.isBackendBlocked, acceptsDeletesOnly: acceptsDeletesOnly,
+            isFlushBlocked: degradationReasons.isBackendBlocked, acceptsDeletesOnly: acceptsDeletesOnly,
             space: bytes > reserveUnitBytes / 2 ? freeSpace : nil)
     }
 
@@ -70,10 +70,10 @@ extension NodeStorage {
         let journalMetrics = journal.metrics
         return FreeSpace(
             free: space.freeBytes, reusable: reusableBytes, diskReserve: Int(clamping: diskReserve),
-            unflushed: view.unflushedJournalBytes, unjournaled: stagedBytes - journalMetrics.entryBytes,
+            unflushed: view.unflushedJournalBytes, unjournaled: stagedBytes - journalMetrics.durableEntryBytes,
             journalAllocated: journalMetrics.preallocatedBytes,
             journalReserveLeft: journalMetrics.remainingReserveBytes,
-            journalReserveCapacity: journalMetrics.reserveCapacity,
+            journalReserveCapacity: journalMetrics.reserveCapacityBytes,
             acceptedWhileFull: view.unflushedJournalBytes - unflushedBytesBeforeFull, ballast: space.ballastBytes,
             ballastFileSize: reserveUnitBytes,
             usedBallast: directory.ballast.usedBytes, isBallastShort: directory.ballast.isShort)
@@ -92,7 +92,7 @@ extension NodeStorage {
     /// Whether storing this many bytes of records for a new replica is certain to leave space for the clients' writes.
     package func hasSpaceForMove(ofBytes size: Int) -> Bool {
         guard let bytes = bytesForMoves, let space = freeSpace else { return true }
-        return moveSpace.admits(size, available: bytes, in: space, staged: stagedBytes)
+        return moveSpace.admits(size, available: bytes, in: space, stagedBytes: stagedBytes)
     }
 
     private var diskReserve: UInt64 {
@@ -105,14 +105,14 @@ extension NodeStorage {
 
     /// Reports the disk as full for a few seconds, because a peer's write of this size does not fit.
     package func recordOversizedWrite(of bytes: Int) {
-        degradations.recordOversizedWrite(of: bytes, nowMilliseconds: nowMilliseconds)
+        degradationReasons.recordOversizedWrite(of: bytes, nowMilliseconds: nowMilliseconds)
     }
 
     /// Whether peers' writes, other than deletes, should wait, because the rest of the ballast is reserved for deletes.
     public var acceptsDeletesOnly: Bool { directory.ballast.isHalfUsed }
 
     /// Whether the journal is waiting for a full or read-only disk to accept writes again.
-    public var isJournalBlocked: Bool { degradations.isJournalBlocked }
+    public var isJournalBlocked: Bool { degradationReasons.isJournalBlocked }
 
     /// How long the backend has been working on a batch that exceeded its timeout; `nil` when there is no such batch.
     public var flushStallMilliseconds: UInt64? {
@@ -122,7 +122,7 @@ extension NodeStorage {
 
     /// Like `degradation`, but omits the error for a hung backend, which `flushStallMilliseconds` already reports.
     public var degradationBesidesHang: StorageError? {
-        degradations.reasonBesidesHang(isBallastShort: directory.ballast.isShort)
+        degradationReasons.reasonBesidesHang(isBallastShort: directory.ballast.isShort)
     }
 
     func exceedsOverlayLimit(_ limit: Int) -> Bool {
@@ -139,16 +139,16 @@ extension NodeStorage {
         let backend = try flusher.statistics(refreshing: shouldRefresh)
         if shouldRefresh {
             journal.changeSpares(.check)
-            moveSpace.recordStatisticsRequest(staged: stagedBytes)
+            moveSpace.recordStatisticsRequest(stagedBytes: stagedBytes)
         }
         updateSpaceState(backend)
-        degradations.setBackendNotice(backend.notice)
+        degradationReasons.setBackendNotice(backend.notice)
         return StorageStatistics(
             backend: backend, overlayEntries: view.overlayEntryCount,
             overlayBytes: view.overlayBytes,
             journalSegments: metrics.segmentCount, journalBytes: metrics.totalSegmentBytes,
             journalSyncs: metrics.syncCount,
-            flushes: flusher.flushCount, appended: appended, durable: durable, flushed: flushedPosition,
+            flushes: flusher.flushCount, appended: appendedPosition, durable: durablePosition, flushed: flushedPosition,
             scrub: scrub?.metrics ?? ScrubMetrics(),
             reservedBytes: metrics.totalSegmentBytes + metrics.spareBytes + UInt64(directory.ballast.presentBytes),
             missingReserveBytes: self.backend.capabilities.durable
@@ -161,7 +161,7 @@ extension NodeStorage {
     func checkForLowDisk() {
         guard backend.capabilities.durable, !isDiskLow, let space = directory.ballast.lastMeasurement else { return }
         let bytes = UInt64(space.freeBytes) + UInt64(reusableBytes)
-        if bytes < diskReserve { degradations.updateFreeSpace(bytes, reserve: diskReserve) }
+        if bytes < diskReserve { degradationReasons.updateFreeSpace(bytes, reserve: diskReserve) }
     }
 
     /// Updates the low-space state and the journal's spare files from the backend's statistics.
@@ -173,7 +173,7 @@ extension NodeStorage {
         let bytes = metrics.bytesFree + metrics.bytesReusable
         let reserve = diskReserve
         guard backend.capabilities.durable else { return }
-        degradations.hasFewInodes = directory.ballast.lastMeasurement?.isShortOfInodes == true
+        degradationReasons.hasFewInodes = directory.ballast.lastMeasurement?.isShortOfInodes == true
         let journalMetrics: JournalThread.Metrics = journal.metrics
         if journalMetrics.missingSpareBytes > 0,
             metrics.bytesFree >= reserve + reserve / 4 + UInt64(clamping: 2 * journalMetrics.missingSpareBytes)
@@ -182,11 +182,11 @@ extension NodeStorage {
         }
         guard reserve > 0 else { return }
         let stored = metrics.bytesOnDisk - min(metrics.bytesReusable, metrics.bytesOnDisk)
-        degradations.updateFreeSpace(bytes, reserve: reserve, storedBytes: stored)
+        degradationReasons.updateFreeSpace(bytes, reserve: reserve, storedBytes: stored)
         // Delete the journal's spare files only if deleting keys has not freed enough space, and the spare files' space
         // would restore the disk reserve. In all other cases the journal keeps them, because it could not allocate them
         // again on a full disk.
-        if degradations.isLowAfterDeletes, bytes + journalMetrics.spareBytes >= reserve {
+        if degradationReasons.isLowAfterDeletes, bytes + journalMetrics.spareBytes >= reserve {
             journal.changeSpares(.remove)
         }
     }

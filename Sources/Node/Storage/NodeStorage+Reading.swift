@@ -37,8 +37,10 @@ extension NodeStorage {
     }
 
     /// Like `scan`, but reads at most one page of the backend, so the result is empty if unflushed purges remove all
-    /// keys of that page. `reach` is the key up to which the result is complete; `nil` at the end of the partition.
-    public func scanStep(_ request: ScanRequest) throws(StorageError) -> (entries: [ScanPage.Entry], reach: Key?) {
+    /// keys of that page. `resumeAfter` is the key up to which the result is complete; `nil` at the end of the
+    /// partition.
+    public func scanStep(_ request: ScanRequest) throws(StorageError) -> (entries: [ScanPage.Entry], resumeAfter: Key?)
+    {
         try view.scanStep(request)
     }
 
@@ -55,12 +57,12 @@ extension NodeStorage {
     /// with at least `readAhead` entries. The caller must collect the pending reads with `Prefetcher.takeMisses`.
     package func scanStepIfReady(
         _ request: ScanRequest, readAhead: Int = 0
-    ) throws(StorageError) -> (entries: [ScanPage.Entry], reach: Key?)? {
+    ) throws(StorageError) -> (entries: [ScanPage.Entry], resumeAfter: Key?)? {
         try view.scanStepIfReady(request, readAhead: readAhead)
     }
 
     /// Returns the node's metadata value with this name, including changes that are not durable yet.
-    public func node(_ name: String) throws(StorageError) -> [UInt8]? {
+    public func nodeMetadata(_ name: String) throws(StorageError) -> [UInt8]? {
         try view.nodeMetadata(name)
     }
 }

@@ -11,7 +11,7 @@ extension NodeStorage {
     }
 
     /// Returns the highest version ever stored in the partition, even if its record has since been removed. O(1).
-    public func newest(of partition: PartitionID) -> Version { view.highestVersions[Int(partition.rawValue)] }
+    public func highestVersion(of partition: PartitionID) -> Version { view.highestVersions[Int(partition.rawValue)] }
 
     /// The partition's transaction record as last saved; `nil` if it never had one. O(1).
     /// - Throws: `.damaged` if the record is corrupt, until a new record is saved.
@@ -31,7 +31,7 @@ extension NodeStorage {
         let active = view.active.partitions[index]
         let older = active.isWiped ? [] : view.flushing.partitions[index].entries.all
         return (active.entries.all + older.filter { active.entries[$0.key] == nil }).map { item in
-            if case .record(let record) = item.value { (item.key.key, record.version) } else { (item.key.key, nil) }
+            if case .record(let record) = item.entry { (item.key.key, record.version) } else { (item.key.key, nil) }
         }
     }
 }

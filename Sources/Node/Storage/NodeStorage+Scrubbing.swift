@@ -33,7 +33,7 @@ extension NodeStorage {
     /// Pauses the scrub while the disk can't keep up with clients or is not writable.
     func pauseScrubIfBusy() {
         guard let scrub else { return }
-        let isBusy = isOverLimit || degradation != nil || failure != nil
+        let isBusy = isOverOverlayLimit || degradation != nil || failure != nil
         guard isBusy != isScrubPaused else { return }
         isScrubPaused = isBusy
         scrub.setPaused(isBusy)

@@ -59,7 +59,8 @@ extension NodeStorage {
         let stagedBytesBefore: Int = stagedBytes
         stage { $0.append(register: register, of: partition) }
         unappliedWrites.track(
-            register, length: stagedBytes - stagedBytesBefore, in: partition, highestVersion: newest(of: partition))
+            register, length: stagedBytes - stagedBytesBefore, in: partition,
+            highestVersion: highestVersion(of: partition))
     }
 
     /// Removes every record, the digest, the transaction record and the state of the partition. Data saved afterwards
@@ -87,7 +88,7 @@ extension NodeStorage {
             (1...64).contains(name.utf8.count) && !name.hasPrefix(StorageCheckpoint.reservedPrefix),
             "not a name for the node's metadata: \(name)")
         view.saveNodeMetadata(name, bytes)
-        stage { $0.append(node: name, bytes) }
+        stage { $0.append(nodeMetadata: name, bytes) }
     }
 
     /// Passes the staged entries to the journal's thread, where all waiting entries share one write and one sync. Cheap
@@ -97,15 +98,15 @@ extension NodeStorage {
         if !sealedFrames.isEmpty {
             let reusable: JournalFrame? = journal.submit(sealedFrames).flatMap { failure == nil ? $0 : nil }
             sealedFrames.removeAll(keepingCapacity: true)
-            reusable?.reset(firstPosition: appended + 1)
-            currentFrame = reusable ?? JournalFrame(firstPosition: appended + 1)
+            reusable?.reset(firstPosition: appendedPosition + 1)
+            currentFrame = reusable ?? JournalFrame(firstPosition: appendedPosition + 1)
         }
         if view.active.memoryBytes > settings.overlayLimitBytes / 4 { startFlushIfDue() }
     }
 
     private func stage(_ append: (JournalFrame) -> Int) {
-        if view.active.journalBytes == 0 { flushSchedule.recordFirstChange(after: appended) }
-        appended += 1
+        if view.active.journalBytes == 0 { flushSchedule.recordFirstChange(after: appendedPosition) }
+        appendedPosition += 1
         // After a failure nothing becomes durable, so keeping the bytes would only use memory.
         guard failure == nil, !isStopped else { return }
         let length: Int = append(currentFrame)
@@ -116,6 +117,6 @@ extension NodeStorage {
 
     private func sealFrame() {
         sealedFrames.append(currentFrame)
-        currentFrame = JournalFrame(firstPosition: appended + 1)
+        currentFrame = JournalFrame(firstPosition: appendedPosition + 1)
     }
 }

@@ -5,7 +5,7 @@ extension NodeStorage {
     /// threads, closes the backend and releases the data directory. Blocks until that is done. Afterwards, only
     /// `failure` and the journal positions may be read. Further calls do nothing.
     /// - Throws: the first error. Everything is still released. The journal then keeps the entries that the backend
-    ///   lacks, and entries after `durable`, which were never acknowledged, may be lost.
+    ///   lacks, and entries after `durablePosition`, which were never acknowledged, may be lost.
     public func stop() throws(StorageError) {
         guard !isStopped else { return }
         scrub?.finish()
@@ -18,8 +18,10 @@ extension NodeStorage {
             _ = try flusher.finish(abandoning: firstError != nil)
         }
         firstError = firstError ?? error
-        let applied = firstError == nil ? flushedPosition : nil
-        let journalError = captureError { () throws(StorageError) in try journal.finish(applied: applied) }
+        let cleanStopPosition = firstError == nil ? flushedPosition : nil
+        let journalError = captureError { () throws(StorageError) in
+            try journal.finish(flushedPosition: cleanStopPosition)
+        }
         firstError = firstError ?? journalError
         let backendError = captureError { () throws(StorageError) in try backend.close() }
         firstError = firstError ?? backendError
@@ -37,14 +39,14 @@ extension NodeStorage {
         view.prefetcher.stop()
         // Failures from here on have the same effect as a crash.
         _ = captureError { () throws(StorageError) in _ = try flusher.finish(abandoning: true) }
-        _ = captureError { () throws(StorageError) in try journal.finish(applied: nil) }
+        _ = captureError { () throws(StorageError) in try journal.finish(flushedPosition: nil) }
         directory.release()
     }
 
     private func flushEverything() throws(StorageError) {
         commit()
         try journal.drain()
-        durable = appended
+        durablePosition = appendedPosition
         // At most two flushes are needed: the one in progress, and one for the remaining changes.
         if view.isFlushing {
             if let job = pendingFlushJob.take() { flusher.start(job) }

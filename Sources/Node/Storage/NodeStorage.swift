@@ -9,14 +9,15 @@ public import KVProtocols
 /// **Visibility:** a change is *staged* when it has been added to the overlay and queued as a journal entry. A staged
 /// change is immediately visible to every later read.
 ///
-/// **Durability:** an entry's position is the value of `appended` right after the entry was staged. The entry is
-/// durable once `durable` has reached that position. Entries become durable in the order in which they were staged. The
-/// entries that survive a crash are always a prefix of the staged entries, and include all up to `durable`.
+/// **Durability:** an entry's position is the value of `appendedPosition` right after the entry was staged. The entry
+/// is durable once `durablePosition` has reached that position. Entries become durable in the order in which they were
+/// staged. The entries that survive a crash are always a prefix of the staged entries, and include all up to
+/// `durablePosition`.
 ///
 /// **Cost:** staging a change and reading a key that is in the overlay are lookups in memory. Other reads cost as much
 /// as a read from the backend.
 ///
-/// **Bounds:** the caller must not stage clients' writes while `isOverLimit` is true.
+/// **Bounds:** the caller must not stage clients' writes while `isOverOverlayLimit` is true.
 public final class NodeStorage {
     /// The storage's size limits and intervals. The defaults suit a node in a cluster.
     public struct Settings: Sendable {
@@ -26,7 +27,7 @@ public final class NodeStorage {
         /// The size of a journal segment file. If the disk has space, the journal keeps at least two files of this
         /// size, counting spare files that are not in use yet.
         public var segmentBytes: Int
-        /// The limit for the overlay's estimated memory. Above it, `isOverLimit` is true.
+        /// The limit for the overlay's estimated memory. Above it, `isOverOverlayLimit` is true.
         public var overlayLimitBytes: Int
         /// How long a flush is delayed after the first unflushed change, to collect further changes, in milliseconds.
         public var flushDelayMilliseconds: UInt64
@@ -99,9 +100,9 @@ public final class NodeStorage {
 
     /// The journal position of the last staged entry. Positions count entries, and never decrease over the life of the
     /// data directory, even across restarts.
-    public internal(set) var appended: UInt64
+    public internal(set) var appendedPosition: UInt64
     /// The position up to which every entry is on disk.
-    public internal(set) var durable: UInt64
+    public internal(set) var durablePosition: UInt64
     /// The fatal error that stopped entries from becoming durable, if any. The node then acknowledges nothing until it
     /// is restarted.
     public internal(set) var failure: StorageError?
@@ -109,12 +110,12 @@ public final class NodeStorage {
     /// safe and it recovers automatically.
     public var degradation: StorageError? {
         let isShort: Bool = directory.ballast.isShort
-        assert(degradations.hasReason == (degradations.reason(isBallastShort: false) != nil))
-        return isShort || degradations.hasReason ? degradations.reason(isBallastShort: isShort) : nil
+        assert(degradationReasons.hasReason == (degradationReasons.reason(isBallastShort: false) != nil))
+        return isShort || degradationReasons.hasReason ? degradationReasons.reason(isBallastShort: isShort) : nil
     }
     /// The error while a call to the backend is hung, and otherwise `nil`. No `StorageEvent` reports a hang.
-    public var hang: StorageError? { degradations.hangDegradation }
-    var degradations: Degradation
+    public var backendHangError: StorageError? { degradationReasons.hangDegradation }
+    var degradationReasons: DegradationReasons
     /// The free bytes inside the backend's files at the last call of `statistics`.
     var reusableBytes = 0
     /// The accounting of the disk space that is available for new replicas.
@@ -127,7 +128,7 @@ public final class NodeStorage {
     /// Whether the disk is full or has less free space than the disk reserve (`Settings.reserveBytes`), but the journal
     /// still accepts entries. Writes that add data should then be rejected, to leave space for deletes and repairs.
     /// `statistics` updates this property, which becomes false when free space reaches 125% of the disk reserve.
-    public var isDiskLow: Bool { degradations.isDiskLow(isBallastShort: directory.ballast.isShort) }
+    public var isDiskLow: Bool { degradationReasons.isDiskLow(isBallastShort: directory.ballast.isShort) }
 
     /// The position up to which the backend has every entry.
     var flushedPosition: UInt64
@@ -188,7 +189,7 @@ public final class NodeStorage {
         self.backend = backend
         unappliedWrites = UnappliedWrites(minimumBytes: directory.ballast.fileBytes)
         usesFilePerRecord = backend.capabilities.durable && !backend.capabilities.atomicBatches
-        degradations = Degradation(path: directory.path)
+        degradationReasons = DegradationReasons(path: directory.path)
         flushSchedule = FlushSchedule(flushDelayMilliseconds: settings.flushDelayMilliseconds)
         var recovery = try StorageRecovery(
             backend: backend, partitionCount: partitions, seed: settings.seed, directoryID: directory.identity,
@@ -201,10 +202,11 @@ public final class NodeStorage {
         ballast.measureFreeSpace()
         let recoveredJournal = try Journal(
             recovered, segmentBytes: settings.segmentBytes,
-            reserveLengths: settings.reserves.journalLengths(volumeBytes: ballast.lastMeasurement?.volumeBytes ?? 0),
+            reserveLengths: settings.reserves.journalReserveSizes(
+                volumeBytes: ballast.lastMeasurement?.volumeBytes ?? 0),
             reserveUnitBytes: ballast.fileBytes, clock: clock, freeBallast: { ballast.freeSome() })
-        appended = recoveredJournal.durablePosition
-        durable = recoveredJournal.durablePosition
+        appendedPosition = recoveredJournal.durablePosition
+        durablePosition = recoveredJournal.durablePosition
         flushedPosition = recovery.appliedPosition ?? recoveredJournal.durablePosition
         currentFrame = JournalFrame(firstPosition: recoveredJournal.durablePosition + 1)
         journal = try JournalThread(
@@ -215,7 +217,7 @@ public final class NodeStorage {
                 backend, driver: driver, retryMilliseconds: settings.retryMilliseconds, ballast: ballast,
                 clock: clock, notify: notify)
         } catch {
-            try journal.finish(applied: nil)
+            try journal.finish(flushedPosition: nil)
             throw error
         }
         flushInProgress = FlushInProgressFlag(!view.active.isEmpty)
@@ -229,7 +231,7 @@ public final class NodeStorage {
         } catch {
             search?.finish()
             _ = try flusher.finish(abandoning: true)
-            try journal.finish(applied: nil)
+            try journal.finish(flushedPosition: nil)
             throw error
         }
         expirySearch = search

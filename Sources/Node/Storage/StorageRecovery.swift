@@ -24,7 +24,7 @@ struct StorageRecovery {
     private var digestCorrections: [UInt64?]
     private var manifest: StorageManifest?
     /// The partitions whose `PartitionState` differs from the manifest.
-    private var partitionsWithLostState: Set<Int> = []
+    private var partitionsWithLostReplicaState: Set<Int> = []
     /// The partitions in which the backend has lost or reverted data.
     private(set) var inconsistentPartitions: Set<Int> = []
 
@@ -70,7 +70,7 @@ struct StorageRecovery {
         let isAtomic = view.backend.capabilities.atomicBatches
         if let manifest, manifest.position == appliedPosition { compare(with: manifest) }
         let recovered = try JournalRecovery(
-            files: files, directoryID: directoryID, segmentBytes: segmentBytes, applied: self.appliedPosition
+            files: files, directoryID: directoryID, segmentBytes: segmentBytes, flushedPosition: self.appliedPosition
         ) { position, entry throws(StorageError) in
             // A backend that is not durable starts empty, because replaying only the end of the journal would produce a
             // state that never existed.
@@ -83,7 +83,7 @@ struct StorageRecovery {
             }
             if let manifest, manifest.position == position { compare(with: manifest) }
         }
-        if let partition = partitionsWithLostState.min() {
+        if let partition = partitionsWithLostReplicaState.min() {
             throw StorageError(
                 .damaged,
                 "the state of partition \(partition) is missing or outdated in the backend; restore the data directory, "
@@ -114,7 +114,7 @@ struct StorageRecovery {
             let found = StorageManifest.entry(of: partition, in: view)
             digestCorrections[partition] = expected.digestSum &- found.digestSum
             if found.digestSum != expected.digestSum { partitionsWithStaleDigest.insert(partition) }
-            if found.stateChecksum != expected.stateChecksum { partitionsWithLostState.insert(partition) }
+            if found.stateChecksum != expected.stateChecksum { partitionsWithLostReplicaState.insert(partition) }
             if found.registerChecksum != expected.registerChecksum {
                 view.partitionsWithCorruptRegister.insert(partition)
             }
@@ -183,7 +183,7 @@ struct StorageRecovery {
             guard let found = try BackendRegister.readRegister(view.backend, PartitionID(UInt16(partition))) else {
                 return
             }
-            view.load(found.register, of: partition, parts: found.parts)
+            view.adopt(found.register, of: partition, partCount: found.parts)
         } catch  where error.code == .damaged {
             view.partitionsWithCorruptRegister.insert(partition)
         }
@@ -203,15 +203,15 @@ struct StorageRecovery {
         case .wipe(let partition):
             view.wipe(partition)
             digestCorrections[Int(partition.rawValue)] = 0
-            partitionsWithLostState.remove(Int(partition.rawValue))
+            partitionsWithLostReplicaState.remove(Int(partition.rawValue))
         case .state(let partition, let state):
             view.save(partition, state)
-            partitionsWithLostState.remove(Int(partition.rawValue))
+            partitionsWithLostReplicaState.remove(Int(partition.rawValue))
             return nil
         case .register(let partition, let register):
             view.save(partition, register)
             return nil
-        case .node(let name, let bytes):
+        case .nodeMetadata(let name, let bytes):
             view.saveNodeMetadata(name, bytes)
         }
         return entry.partition.map { Int($0.rawValue) }

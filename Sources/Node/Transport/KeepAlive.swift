@@ -57,9 +57,10 @@ struct KeepAlive {
     /// Returns the action to take now.
     /// - Parameters:
     ///   - mayIdle: whether all nodes support idle pings.
-    ///   - isIdleRound: whether this is the tick in which the node pings on all idle connections that it dialed. There
-    ///     is one such tick per `idleDialerPingInterval`, because pings cost less CPU time when they are sent together.
-    mutating func tick(now: NIODeadline, _ intervals: Intervals, mayIdle: Bool, isIdleRound: Bool) -> Action {
+    ///   - isIdlePingTick: whether this is the tick in which the node pings on all idle connections that it dialed.
+    ///     There is one such tick per `idleDialerPingInterval`, because pings cost less CPU time when they are sent
+    ///     together.
+    mutating func tick(now: NIODeadline, _ intervals: Intervals, mayIdle: Bool, isIdlePingTick: Bool) -> Action {
         if hasReceived { receivedAt = now }
         if hasSent { sentAt = now }
         if hasCarriedMessages { carriedMessagesAt = now }
@@ -77,10 +78,10 @@ struct KeepAlive {
         }
         // Repeat the large pings, which detect a wrong MTU. A route can change while a connection is open, and small
         // messages would not reveal that the new route has a wrong MTU.
-        if isDialer, mayIdle, isIdleRound, now - largePingsSentAt >= intervals.largePingInterval {
+        if isDialer, mayIdle, isIdlePingTick, now - largePingsSentAt >= intervals.largePingInterval {
             largePingsSentAt = now
             return .largePings
         }
-        return (isIdle ? !wasIdle || isIdleRound : now - sentAt >= intervals.pingInterval) ? .ping : .none
+        return (isIdle ? !wasIdle || isIdlePingTick : now - sentAt >= intervals.pingInterval) ? .ping : .none
     }
 }

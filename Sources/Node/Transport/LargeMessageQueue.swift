@@ -31,11 +31,11 @@ struct LargeMessageQueue: Sendable {
         guard !isEmpty, case .machine(let partition, let header, .apply(let sequences, _)) = message else {
             return false
         }
-        let listsWrites: (QueuedMessage) -> Bool = { queued in
+        let isPrerequisite: (QueuedMessage) -> Bool = { queued in
             guard case .machine(partition, _, .register(let register)) = queued.message else { return false }
             return register.version >= Version(ballot: header.ballot, sequence: sequences.upperBound)
         }
-        return inTransit.map(listsWrites) == true || waiting.contains(where: listsWrites)
+        return inTransit.map(isPrerequisite) == true || waiting.contains(where: isPrerequisite)
     }
 
     /// Removes the waiting messages that the message with this identity supersedes.

@@ -8,6 +8,7 @@ internal import NIOCore
 /// for pieces.
 extension PeerConnection {
     struct SendState {
+        /// The small messages last taken from the outbox. Those before `position` have been written to the channel.
         fileprivate var waiting: [PeerMessage] = []
         fileprivate var position = 0
         /// The buffer of the last frame. Its memory is reused for the next frame if the channel has finished sending
@@ -25,18 +26,20 @@ extension PeerConnection {
         var remainingMessageCount: Int { waiting.count - position }
 
         /// Whether a frame that must not be interrupted is partly sent, so that nothing else can be sent.
-        var isInsideFrame: Bool { largeFrame?.isUninterruptible == true }
+        var isInUninterruptibleFrame: Bool { largeFrame?.isUninterruptible == true }
     }
 
     /// The maximum number of a large message's parts that may wait in the channel. It is low because small messages
     /// must wait behind those parts.
     private static let maximumUnsentParts = 2
     /// The maximum number of frames and parts written before other work on the event loop gets its turn.
-    private static let partsPerTurn = 16
+    private static let maximumWritesPerTurn = 16
     private static let maximumSpareBytes: Int = 16 << 10
 
-    func sendFrame(_ frame: ByteBuffer) {
-        guard !isClosed, !sendState.isInsideFrame else { return }
+    /// Sends an encoded frame, such as a hello or a ping, bypassing the outbox. Drops the frame if the connection is
+    /// closed or an uninterruptible frame is partly sent.
+    func sendImmediately(_ frame: ByteBuffer) {
+        guard !isClosed, !sendState.isInUninterruptibleFrame else { return }
         keepAlive.hasSent = true
         channel.writeAndFlush(frame, promise: nil)
     }
@@ -54,19 +57,21 @@ extension PeerConnection {
     func sendQueuedMessages() {
         guard !isClosed, isEstablished, outbox != nil, !sendState.isSending else { return }
         sendState.isSending = true
-        var parts = 0
+        var writeCount = 0
         repeat {
             sendState.hasSentPart = false
-            while !isClosed, channel.isWritable, parts < Self.partsPerTurn {
-                let hasWritten = sendState.isInsideFrame ? false : writeMessages()
+            while !isClosed, channel.isWritable, writeCount < Self.maximumWritesPerTurn {
+                let hasWritten = sendState.isInUninterruptibleFrame ? false : writeMessages()
                 guard writePart() || hasWritten else { break }
-                parts += 1
+                writeCount += 1
                 // With TLS, the channel's writability reflects only the data that has been flushed.
                 channel.flush()
             }
-        } while sendState.hasSentPart && parts < Self.partsPerTurn
+        } while sendState.hasSentPart && writeCount < Self.maximumWritesPerTurn
         sendState.isSending = false
-        if parts == Self.partsPerTurn { channel.eventLoop.assumeIsolated().execute { self.sendQueuedMessages() } }
+        if writeCount == Self.maximumWritesPerTurn {
+            channel.eventLoop.assumeIsolated().execute { self.sendQueuedMessages() }
+        }
     }
 
     /// Writes one frame of small messages. Returns `false` if none is queued.
@@ -85,7 +90,7 @@ extension PeerConnection {
         outbox.release(estimatedBytes + messages * MemoryLayout<PeerMessage>.stride)
         keepAlive.hasSent = true
         keepAlive.hasCarriedMessages = true
-        hub.countTraffic(sentFrames: 1, bytes: frame.readableBytes, messages: messages)
+        hub.countSent(frames: 1, bytes: frame.readableBytes, messages: messages)
         channel.write(frame, promise: nil)
         return true
     }
@@ -106,8 +111,8 @@ extension PeerConnection {
         channel.write(last).assumeIsolated().whenComplete { _ in self.partWasSent() }
         keepAlive.hasSent = true
         keepAlive.hasCarriedMessages = true
-        hub.countTraffic(
-            sentFrames: !largeFrame.isUninterruptible || largeFrame.isFinished ? 1 : 0,
+        hub.countSent(
+            frames: !largeFrame.isUninterruptible || largeFrame.isFinished ? 1 : 0,
             bytes: buffers.reduce(0) { $0 + $1.readableBytes },
             messages: largeFrame.isFinished ? 1 : 0)
         if largeFrame.isFinished {

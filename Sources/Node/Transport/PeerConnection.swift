@@ -116,6 +116,7 @@ final class PeerConnection: ChannelInboundHandler {
         return true
     }
 
+    /// Handles a frame according to its kind, the connection's role, and whether the handshake is complete.
     private func handleFrame(_ frame: ByteBuffer, kind: UInt8) throws(PeerCodecError) {
         switch (PeerFrameKind(rawValue: kind), role, isEstablished) {
         case (.messages, .accepted, true):
@@ -123,7 +124,7 @@ final class PeerConnection: ChannelInboundHandler {
             try decodeMessages(frame)
         case (.piece, .accepted, true):
             keepAlive.hasCarriedMessages = true
-            hub.countTraffic(frame: frame.readableBytes + PeerCodec.prefixLength, messages: 0, corrupt: 0)
+            hub.countReceived(frameBytes: frame.readableBytes + PeerCodec.prefixLength, messages: 0, corrupt: 0)
             if let content = try incomingLargeFrame.add(PeerPiece(frame)) { decodeLarge(content) }
         case (.ping, _, true): (keepAlive.isPeerIdle, delivered) = (frame.readableBytes > 0, [])
         case (.ping, .accepted, false): break
@@ -162,8 +163,9 @@ final class PeerConnection: ChannelInboundHandler {
         let corrupt = try content.withUnsafeReadableBytes { bytes throws(PeerCodecError) in
             try PeerCodec.decode(bytes, into: &received)
         }
-        hub.countTraffic(
-            frame: content.readableBytes + PeerCodec.prefixLength, messages: received.count - before, corrupt: corrupt)
+        hub.countReceived(
+            frameBytes: content.readableBytes + PeerCodec.prefixLength, messages: received.count - before,
+            corrupt: corrupt)
     }
 
     /// Decodes a large frame on another thread, because copying and verifying a large value takes so long that peers
@@ -185,7 +187,7 @@ final class PeerConnection: ChannelInboundHandler {
             defer { if !isClosed, !undecodedFrames.isEmpty { decodeLarge(undecodedFrames.removeFirst()) } }
             switch result {
             case .success((let messages, let corrupt)):
-                hub.countTraffic(messages: messages.count, corrupt: corrupt)
+                hub.countReceived(messages: messages.count, corrupt: corrupt)
                 hub.deliver(messages, on: self)
             case .failure(let error): hub.handleMalformedInput(self, error)
             }

@@ -21,7 +21,7 @@ extension PeerHub {
         let binding = ServerBootstrap(group: loop)
             .serverChannelOption(.backlog, value: 256)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-            .serverChannelInitializer { $0.closingOnExec() }
+            .serverChannelInitializer { $0.closeOnExecFuture() }
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
             .childChannelInitializer { channel in self.prepare(channel, role: .accepted) }
             .bind(host: host, port: port)
@@ -103,8 +103,8 @@ extension PeerHub {
         let wasDelayed = now - tickedAt > TimeAmount(settings.readTimeout / 2)
         tickedAt = now
         let (intervals, mayIdle) = (KeepAlive.Intervals(settings), level >= ClusterLevel.fewerIdlePings)
-        let isIdleRound = now >= nextIdlePingsAt
-        if isIdleRound { nextIdlePingsAt = now + intervals.idleDialerPingInterval }
+        let isIdlePingTick = now >= nextIdlePingsAt
+        if isIdlePingTick { nextIdlePingsAt = now + intervals.idleDialerPingInterval }
         for connection in Array(connections.values) {
             guard !connection.isClosed else {
                 // The connection was closed, but its channel is still open because the peer is not reading the
@@ -118,12 +118,12 @@ extension PeerHub {
             }
             connection.outbox?.tick()
             if wasDelayed { connection.keepAlive.hasReceived = true }
-            switch connection.keepAlive.tick(now: now, intervals, mayIdle: mayIdle, isIdleRound: isIdleRound) {
+            switch connection.keepAlive.tick(now: now, intervals, mayIdle: mayIdle, isIdlePingTick: isIdlePingTick) {
             case .none: break
-            case .ping: connection.sendFrame(PeerControlFrame.ping(allocator: connection.channel.allocator))
+            case .ping: connection.sendImmediately(PeerControlFrame.ping(allocator: connection.channel.allocator))
             case .idlePing:
-                connection.sendFrame(PeerControlFrame.ping(isIdle: true, allocator: connection.channel.allocator))
-            case .largePings: connection.sendFrame(PeerControlFrame.largePings)
+                connection.sendImmediately(PeerControlFrame.ping(isIdle: true, allocator: connection.channel.allocator))
+            case .largePings: connection.sendImmediately(PeerControlFrame.largePings)
             case .close: timeOut(connection)
             }
         }

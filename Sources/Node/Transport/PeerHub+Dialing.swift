@@ -114,8 +114,8 @@ extension PeerHub {
             let hello = PeerHello(
                 identity: identity, expectedPeer: address.node, generation: generation, level: level)
             // The large pings precede the handshake, so that a link that cannot carry them is never considered up.
-            if level >= ClusterLevel.largePings { connection.sendFrame(PeerControlFrame.largePings) }
-            connection.sendFrame(hello.frame(.hello, allocator: channel.allocator))
+            if level >= ClusterLevel.largePings { connection.sendImmediately(PeerControlFrame.largePings) }
+            connection.sendImmediately(hello.frame(.hello, allocator: channel.allocator))
         case .failure(let error):
             if isCurrentAttempt { handleDialFailure(link, failureDescription(for: error)) }
         }

@@ -7,6 +7,8 @@ internal import NIOPosix
 
 /// Reports link failures to operators: the log gets one entry when a link goes down, and one when it is up again.
 extension PeerHub {
+    /// Publishes why the link is down, or clears the failure if it is up. Logs either change once it has lasted for
+    /// `settings.linkTimeout`.
     func updateFailure(_ link: PeerLink, now: NIODeadline) {
         guard phase == .running else { return }
         let node = link.address.node
@@ -34,7 +36,7 @@ extension PeerHub {
         link.isFailureLogged = true
         var metadata = metadata(link)
         metadata["kv.error"] = "\(failure.cause)"
-        // The address has worked before, and the machine now refuses the connection, so the peer's process has exited.
+        // The address has worked before, and the machine now rejects the connection, so the peer's process has exited.
         // The controller reports the node as down, so the log level `notice` is enough here.
         if link.lastReachedAddress != nil,
             failure.cause == failureDescription(for: IOError(errnoCode: ECONNREFUSED, reason: "connect"))

@@ -29,7 +29,7 @@ extension PeerHub {
         let response = PeerHello(
             identity: identity, expectedPeer: hello.identity.node, generation: PeerHello.processID(of: lastGeneration),
             level: level)
-        connection.sendFrame(response.frame(.welcome, allocator: connection.channel.allocator))
+        connection.sendImmediately(response.frame(.welcome, allocator: connection.channel.allocator))
         reportStateChange(link)
         // A restarted peer waits only briefly to learn which `JournalMark` it last announced to this node. Sending the
         // mark needs an outgoing connection, so dial now instead of waiting for the next redial.
@@ -44,14 +44,14 @@ extension PeerHub {
     /// process waits for marks.
     private func sendMarkIfBootRejected(_ hello: PeerHello, on connection: PeerConnection) {
         guard hello.level >= ClusterLevel.rollbackDetection, let link = links[hello.identity.node],
-            let mark = link.mark,
+            let mark = link.lastJournalMark,
             mark.belongs(to: hello.identity), isCertified(connection, as: link),
             bootRejection(of: hello, on: connection) != nil
         else { return }
         var position = 0
         let frame = PeerCodec.frame(
             of: [.journal(.lastKnownMark(mark))], from: &position, allocator: connection.channel.allocator)
-        if let frame { connection.sendFrame(frame.buffer) }
+        if let frame { connection.sendImmediately(frame.buffer) }
     }
 
     /// Handles the `JournalMark` that a peer sends before it rejects this node's boot counter.
@@ -148,7 +148,7 @@ extension PeerHub {
         let isOtherHost: Bool = link.incoming.map { $0.channel.remoteAddress?.ipAddress != host } ?? false
         switch link.bootCounters.rejectionReason(
             forInbound: peer.boot, outboundBoot: link.outgoing.flatMap { $0.isEstablished ? $0.boot : nil },
-            isOtherProcess: link.isProcessAtAddress(hello.generation).map { !$0 } ?? isOtherHost)
+            isOtherProcess: link.isFromDialedProcess(hello.generation).map { !$0 } ?? isOtherHost)
         {
         case nil: return nil
         case .rolledBack: return Self.rollbackMessage(of: peer, after: link.bootCounters.highest)

@@ -136,7 +136,7 @@ final class PeerHub: @unchecked Sendable {
     func closeStaleConnections(of link: PeerLink) {
         let boot: UInt64 = link.bootCounters.highest
         if let outgoing = link.outgoing, outgoing.isEstablished, outgoing.boot != boot { outgoing.close() }
-        if let incoming = link.incoming, incoming.boot != boot || link.isProcessAtAddress(incoming.generation) == false
+        if let incoming = link.incoming, incoming.boot != boot || link.isFromDialedProcess(incoming.generation) == false
         {
             incoming.close()
         }
@@ -175,7 +175,7 @@ final class PeerHub: @unchecked Sendable {
         onEvent(.rejected(reason))
     }
 
-    func countTraffic(frame bytes: Int, messages: Int, corrupt: Int) {
+    func countReceived(frameBytes bytes: Int, messages: Int, corrupt: Int) {
         linkState.updateCounters { counters in
             counters.framesIn += 1
             counters.bytesIn += UInt64(bytes)
@@ -185,7 +185,7 @@ final class PeerHub: @unchecked Sendable {
     }
 
     /// Counts the messages decoded from a large frame. Its pieces and bytes were counted when they arrived.
-    func countTraffic(messages: Int, corrupt: Int) {
+    func countReceived(messages: Int, corrupt: Int) {
         linkState.updateCounters { counters in
             counters.messagesIn += UInt64(messages)
             counters.corrupt += UInt64(corrupt)
@@ -207,9 +207,9 @@ final class PeerHub: @unchecked Sendable {
         }
     }
 
-    func countTraffic(sentFrames: Int, bytes: Int, messages: Int) {
+    func countSent(frames: Int, bytes: Int, messages: Int) {
         linkState.updateCounters { counters in
-            counters.framesOut += UInt64(sentFrames)
+            counters.framesOut += UInt64(frames)
             counters.bytesOut += UInt64(bytes)
             counters.messagesOut += UInt64(messages)
         }

@@ -14,7 +14,7 @@ final class PeerLink {
     var isReportedUp = false
     var bootCounters: PeerBootCounters
     /// The last durable journal position that the peer announced: see `PeerLinks.remember`.
-    var mark: JournalMark?
+    var lastJournalMark: JournalMark?
     /// The `PeerHello.generation` of the current dial. Connections that result from older dials are closed.
     var dialGeneration: UInt64?
     var scheduledRedial: Scheduled<Void>?
@@ -56,7 +56,7 @@ final class PeerLink {
     ///
     /// Returns `nil` if there is no connection to that process, or if the process runs release 0.2.0 or older, whose
     /// welcome only repeats the hello's generation.
-    func isProcessAtAddress(_ generation: UInt64) -> Bool? {
+    func isFromDialedProcess(_ generation: UInt64) -> Bool? {
         guard let outgoing, outgoing.isEstablished, outgoing.generation == PeerHello.processID(of: outgoing.generation)
         else { return nil }
         return outgoing.generation == PeerHello.processID(of: generation)

@@ -13,9 +13,9 @@ struct MessageIdentity: Hashable, Sendable {
         case copies(round: UInt64)
         case query(round: UInt64)
         case queryResult(round: UInt64)
-        case page(round: UInt64)
-        case versionsQuery(round: UInt64)
-        case versions(round: UInt64)
+        case walkPage(round: UInt64)
+        case recentVersions(round: UInt64)
+        case recentVersionsFound(round: UInt64)
     }
 
     let partition: PartitionID
@@ -88,9 +88,9 @@ extension PeerMessage {
             case .copyAll(let round, _): .copies(round: round)
             case .query(let round, _): .query(round: round)
             case .queryResult(let round, _, _): .queryResult(round: round)
-            case .walked(let round, _): .page(round: round)
-            case .recentVersions(let round, _, _, _): .versionsQuery(round: round)
-            case .recentVersionsFound(let round, _): .versions(round: round)
+            case .walked(let round, _): .walkPage(round: round)
+            case .recentVersions(let round, _, _, _): .recentVersions(round: round)
+            case .recentVersionsFound(let round, _): .recentVersionsFound(round: round)
             default: nil
             }
         return subject.map { MessageIdentity(partition: partition, header: header, subject: $0) }

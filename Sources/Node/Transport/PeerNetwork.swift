@@ -91,7 +91,7 @@ public final class PeerNetwork: PeerTransport {
     /// Records the last durable journal position that a peer announced, so that the peer can later detect a rollback of
     /// its data directory.
     public func remember(_ mark: JournalMark) {
-        hub.loop.execute { [hub] in hub.links[mark.node]?.mark = mark }
+        hub.loop.execute { [hub] in hub.links[mark.node]?.lastJournalMark = mark }
     }
 
     public func isCongested(_ node: NodeID) -> Bool { linkState.outbox(of: node)?.isHalfFull ?? false }

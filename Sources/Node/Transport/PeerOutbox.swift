@@ -21,9 +21,9 @@ final class PeerOutbox: Sendable {
 
     private struct State {
         /// The ready queue: the messages that are sent next.
-        var messages: [PeerMessage] = []
-        /// The size of `messages`, and of messages that were taken and not yet released.
-        var bytes = 0
+        var readyMessages: [PeerMessage] = []
+        /// The size of `readyMessages`, and of messages that were taken and not yet released.
+        var readyBytes = 0
         var backlog = PeerBacklog()
         var largeQueue = LargeMessageQueue()
         var isOpen = false
@@ -41,7 +41,9 @@ final class PeerOutbox: Sendable {
     }
 
     var isHalfFull: Bool {
-        state.locked { $0.bytes + $0.backlog.bytes >= maximumBytes / 2 || $0.largeQueue.bytes >= maximumLargeBytes / 2 }
+        state.locked {
+            $0.readyBytes + $0.backlog.bytes >= maximumBytes / 2 || $0.largeQueue.bytes >= maximumLargeBytes / 2
+        }
     }
 
     /// The memory use of a queued message: its array element and its content.
@@ -57,17 +59,22 @@ final class PeerOutbox: Sendable {
         return state.locked { state in
             guard state.isOpen else { return (false, messages.count) }
             var dropped = 0
-            if state.bytes + totalBytes <= min(Self.maximumReadyBytes, maximumBytes), state.backlog.isEmpty,
+            if state.readyBytes + totalBytes <= min(Self.maximumReadyBytes, maximumBytes), state.backlog.isEmpty,
                 state.largeQueue.isEmpty,
                 totalBytes < Self.largeElectionResponseThreshold || !messages.contains(where: \.isElectionResponse)
             {
-                if state.messages.isEmpty { state.messages = messages } else { state.messages += messages }
-                state.bytes += totalBytes
+                if state.readyMessages.isEmpty {
+                    state.readyMessages = messages
+                } else {
+                    state.readyMessages += messages
+                }
+                state.readyBytes += totalBytes
             } else {
                 for message in messages where !append(message, to: &state) { dropped += 1 }
             }
             let wake =
-                !state.isWakeUpPending && !(state.messages.isEmpty && state.backlog.isEmpty && state.largeQueue.isEmpty)
+                !state.isWakeUpPending
+                && !(state.readyMessages.isEmpty && state.backlog.isEmpty && state.largeQueue.isEmpty)
             if wake { state.isWakeUpPending = true }
             return (wake, dropped)
         }
@@ -89,13 +96,13 @@ final class PeerOutbox: Sendable {
             else { return false }
             state.largeQueue.append(queued)
         } else if message.isUrgent
-            || state.bytes + queued.memoryBytes <= Self.maximumReadyBytes && !state.backlog.contains(message.flow)
+            || state.readyBytes + queued.memoryBytes <= Self.maximumReadyBytes && !state.backlog.contains(message.flow)
         {
-            guard state.bytes + queued.memoryBytes <= maximumBytes else { return false }
+            guard state.readyBytes + queued.memoryBytes <= maximumBytes else { return false }
             appendToReadyQueue(queued, in: &state)
         } else {
             if let identity = queued.identity, state.backlog.contains(identity) { return true }
-            guard state.bytes + state.backlog.bytes + queued.memoryBytes <= maximumBytes else { return false }
+            guard state.readyBytes + state.backlog.bytes + queued.memoryBytes <= maximumBytes else { return false }
             state.backlog.append(queued)
         }
         return true
@@ -105,21 +112,21 @@ final class PeerOutbox: Sendable {
         guard state.largeQueue.isEmpty || !queued.message.mustNotOvertake else {
             return state.largeQueue.append(queued)
         }
-        state.messages.append(queued.message)
-        state.bytes += queued.memoryBytes
+        state.readyMessages.append(queued.message)
+        state.readyBytes += queued.memoryBytes
     }
 
     /// Takes the next small messages. If none are waiting, the next `append` wakes the event loop.
     func take() -> [PeerMessage] {
         state.locked { state in
-            let target = state.bytes + Self.backlogBatchBytes
-            while !state.backlog.isEmpty, state.bytes < target {
-                for queued in state.backlog.takeFromNextFlow(limit: target - state.bytes) {
+            let target = state.readyBytes + Self.backlogBatchBytes
+            while !state.backlog.isEmpty, state.readyBytes < target {
+                for queued in state.backlog.takeFromNextFlow(limit: target - state.readyBytes) {
                     appendToReadyQueue(queued, in: &state)
                 }
             }
-            if state.messages.isEmpty, !state.largeQueue.canStartNext { state.isWakeUpPending = false }
-            return exchange(&state.messages, with: [])
+            if state.readyMessages.isEmpty, !state.largeQueue.canStartNext { state.isWakeUpPending = false }
+            return exchange(&state.readyMessages, with: [])
         }
     }
 
@@ -128,7 +135,7 @@ final class PeerOutbox: Sendable {
 
     /// Frees the space of messages that were taken and have been sent.
     func release(_ bytes: Int) {
-        state.locked { $0.bytes = max(0, $0.bytes - bytes) }
+        state.locked { $0.readyBytes = max(0, $0.readyBytes - bytes) }
     }
 
     /// Removes the large message that was taken and has been sent.
@@ -149,6 +156,6 @@ final class PeerOutbox: Sendable {
             state = State()
             return previous
         }
-        return waiting.messages.count + waiting.backlog.count + waiting.largeQueue.count
+        return waiting.readyMessages.count + waiting.backlog.count + waiting.largeQueue.count
     }
 }

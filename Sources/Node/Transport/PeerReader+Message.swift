@@ -7,10 +7,10 @@ extension PeerReader {
     /// Reads the next message; `nil` if it was skipped because its record does not match its checksum and key.
     mutating func message() throws(PeerCodecError) -> PeerMessage? {
         let raw = try number(UInt8.self)
-        let isRepeated = raw & PeerTag.sameHeaderFlag != 0
+        let hasSameHeader = raw & PeerTag.sameHeaderFlag != 0
         guard let tag = PeerTag(rawValue: raw & ~PeerTag.sameHeaderFlag) else { throw .unknownTag(.message, raw) }
         switch tag {
-        case _ where isRepeated: break
+        case _ where hasSameHeader: break
         case .requestBackup, .requestVersionFloor: return try request(tag)
         case .replyBackup: return try reply(tag)
         case .requestSaveCursor, .requestCursor, .requestApplication: return try request(tag)
@@ -23,14 +23,15 @@ extension PeerReader {
         case .journalReached: return .journal(.reached(try journalMark()))
         default: break
         }
-        let context = try context(isRepeated: isRepeated)
+        let context = try context(hasSameHeader: hasSameHeader)
         guard let message = try machineMessage(tag) else { return nil }
         return .machine(context.partition, context.header, message)
     }
 
+    /// Reads the partition and header of a replication message, or reuses those of the previous one if `hasSameHeader`.
     @inline(__always)
-    private mutating func context(isRepeated: Bool) throws(PeerCodecError) -> PeerContext {
-        if isRepeated {
+    private mutating func context(hasSameHeader: Bool) throws(PeerCodecError) -> PeerContext {
+        if hasSameHeader {
             guard let context else { throw .malformed(.message) }
             return context
         }
@@ -43,6 +44,8 @@ extension PeerReader {
         return context
     }
 
+    /// Reads a replication message, which passes between a partition's state machines. Returns `nil` if it contains a
+    /// corrupt record.
     @inline(__always)
     private mutating func machineMessage(_ tag: PeerTag) throws(PeerCodecError) -> Message? {
         switch tag {

@@ -66,9 +66,9 @@ extension PeerReader {
     /// Reads a page of a listing. The records are not verified, because a listing may omit their values, which the
     /// checksums cover.
     private mutating func list() throws(PeerCodecError) -> PeerReply {
-        let reach = try optionalKey()
+        let resumeAfter = try optionalKey()
         let unavailable = try partitions()
-        return .list(try records(), reach: reach, unavailable: unavailable)
+        return .list(try records(), resumeAfter: resumeAfter, unavailable: unavailable)
     }
 
     /// Reads the reply to a watch poll.

@@ -16,7 +16,7 @@ struct PeerReader {
     /// The number of bytes that the rest of the frame's keys may still copy from the prefix of the key before them. A
     /// few bytes can encode a long key, so this limit bounds the memory of a decoded frame. Senders stay within it,
     /// because they count each key's full length when they fill a frame.
-    private var sharedBytesLeft = PeerCodec.maximumFrameLength
+    private var prefixCopyBytesLeft = PeerCodec.maximumFrameLength
 
     init(_ bytes: UnsafeRawBufferPointer) {
         cursor = bytes.baseAddress
@@ -80,6 +80,8 @@ struct PeerReader {
         return key
     }
 
+    /// Reads a key, which is encoded as the length of the prefix that it shares with the previous key, and the
+    /// remaining suffix. Returns `nil` if both are empty.
     @inline(__always)
     mutating func optionalKey() throws(PeerCodecError) -> Key? {
         let shared = Int(clamping: try varint())
@@ -87,19 +89,19 @@ struct PeerReader {
         guard shared <= lastKey.bytes.count else { throw .malformed(.message) }
         guard length <= Key.maximumLength - shared else { throw .key(.tooLong(length)) }
         let suffix = try take(length)
-        sharedBytesLeft -= shared
-        guard sharedBytesLeft >= 0 else { throw .malformed(.message) }
+        prefixCopyBytesLeft -= shared
+        guard prefixCopyBytesLeft >= 0 else { throw .malformed(.message) }
         if shared == 0 {
             guard length > 0 else { return nil }
             lastKey = try PeerReader.key(suffix)
         } else {
-            lastKey = try makeKey(shared, suffix)
+            lastKey = try keyExtendingLastKey(shared, suffix)
         }
         return lastKey
     }
 
     /// Builds a key from the first `shared` bytes of the previous key, followed by `rest`.
-    private func makeKey(_ shared: Int, _ rest: UnsafeRawBufferPointer) throws(PeerCodecError) -> Key {
+    private func keyExtendingLastKey(_ shared: Int, _ rest: UnsafeRawBufferPointer) throws(PeerCodecError) -> Key {
         let (length, lastKey) = (shared + rest.count, lastKey.bytes)
         return try withUnsafeTemporaryAllocation(byteCount: length, alignment: 8) { keyBytes throws(PeerCodecError) in
             lastKey.withUnsafeBytes { keyBytes.copyMemory(from: UnsafeRawBufferPointer(rebasing: $0[..<shared])) }

@@ -96,6 +96,7 @@ extension PeerSink {
         }
     }
 
+    /// Writes the messages that `put(_:_:_:)` does not write itself.
     private mutating func putInfrequent(_ partition: PartitionID, _ header: Header, _ message: Message) {
         switch message {
         case .accept, .accepted, .confirm, .confirmed, .verify, .verified, .copy, .copied, .copyAll, .copiedAll, .query,

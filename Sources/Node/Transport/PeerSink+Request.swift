@@ -76,10 +76,10 @@ extension PeerSink {
             put(PeerTag.replyOutcome.rawValue)
             put(id)
             put(outcome)
-        case .list(let entries, let reach, let unavailable):
+        case .list(let entries, let resumeAfter, let unavailable):
             put(PeerTag.replyList.rawValue)
             put(id)
-            put(reach)
+            put(resumeAfter)
             put(unavailable)
             put(entries)
         case .backup(let reply):

@@ -37,6 +37,7 @@ struct PeerSizer: PeerSink {
     @inline(__always)
     mutating func put(_ bytes: [UInt8]) { count += bytes.count }
 
+    /// Counts the whole key, and two bytes for each of the two lengths that precede it.
     @inline(__always)
     mutating func put(_ key: Key) { count += 4 + key.bytes.count }
 

@@ -98,6 +98,7 @@ enum PeerOperationTag: UInt8 {
     case transaction = 6
     // Since cluster level 8.
     case expiringIncrement = 7
+    /// A transaction that has a `readLimit`.
     case limitedTransaction = 8
 }
 
@@ -142,6 +143,7 @@ enum PeerRejectionTag: UInt8 {
     case tooLarge = 8
 }
 
+/// The cases of `ReplicaReply`: whether a node's replica has the requested record.
 enum PeerReplicaTag: UInt8 {
     case holds = 1
     case missing = 2

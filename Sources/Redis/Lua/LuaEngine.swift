@@ -22,6 +22,7 @@ package final class LuaEngine: ScriptEngine {
     private let limits: Limits
     private let host = LuaHost()
     private var sandbox: OpaquePointer?
+    /// The compiled scripts by SHA-1 digest. `function` identifies the compiled code in the sandbox.
     private var compiledScripts: [Bytes: (script: Script, function: Int32)] = [:]
     /// The total size of the source text of the compiled scripts.
     private var sourceBytes = 0

@@ -47,6 +47,7 @@ final class LuaHost {
         return (valuesFromScript, failure)
     }
 
+    /// Serves a request, with the values from the script as its arguments. Returns false if the script must stop.
     private func serve(_ request: KVLuaRequest) -> Bool {
         guard let run else { return false }
         let arguments = valuesFromScript.map(\.argument)

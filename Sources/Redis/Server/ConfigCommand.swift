@@ -5,6 +5,8 @@ import KVRedisExecutor
 /// Implements CONFIG GET and CONFIG SET. The listener handles its own settings. `notify-keyspace-events` is a setting
 /// of the database, so requests for it are forwarded to the leader.
 enum ConfigCommand {
+    /// Handles CONFIG, inside or outside a transaction. Returns either the encoded reply or the call to forward to the
+    /// leader.
     static func step(_ arguments: [Bytes], _ session: Session, _ listener: Listener) throws -> Request.Step {
         // Older leaders do not support `notify-keyspace-events`. Until the cluster level supports that setting,
         // requests for it are not forwarded, and its value is reported as empty.

@@ -41,7 +41,7 @@ final class Connection: ChannelDuplexHandler, Subscriber {
     private var pipelineEndDetector: PipelineEndDetector?
     /// A (P)SUBSCRIBE that is delayed because too many earlier subscription changes have not reached the leader yet. No
     /// further command is parsed until this one has been handled.
-    private var heldCommand: (arguments: [Bytes], bytes: Int, deadline: UInt64)?
+    private var delayedSubscribe: (arguments: [Bytes], bytes: Int, deadline: UInt64)?
 
     init(_ listener: Listener) { self.listener = listener }
 
@@ -112,7 +112,8 @@ final class Connection: ChannelDuplexHandler, Subscriber {
     func receive(_ message: Bytes, channel: Bytes, pattern: Bytes?) {
         guard let session, let pipeline else { return }
         let head: [Reply] = pattern.map { [.text("pmessage"), .bulk($0)] } ?? [.text("message")]
-        pipeline.push(Reply.push(head + [.bulk(channel), .bulk(message)]).encoded(as: session.protocolVersion))
+        pipeline.addPublishedMessage(
+            Reply.push(head + [.bulk(channel), .bulk(message)]).encoded(as: session.protocolVersion))
         guard unsentBytes + pipeline.bufferBytes <= ListenerLimits.maximumOutputBytes + message.count else {
             return listener.drop(self, "the subscriber reads too slowly")
         }
@@ -130,9 +131,11 @@ final class Connection: ChannelDuplexHandler, Subscriber {
             listener.drop(self, "its token was revoked")
         } else if !session.hasAuthenticated, now >= session.createdAt + ListenerLimits.authenticationTimeout {
             close()
-        } else if let held = heldCommand, now >= held.deadline || !session.mustDelaySubscription(held.arguments) {
-            heldCommand = nil
-            pipeline?.add(session.handle(held.arguments))
+        } else if let delayed = delayedSubscribe,
+            now >= delayed.deadline || !session.mustDelaySubscription(delayed.arguments)
+        {
+            delayedSubscribe = nil
+            pipeline?.add(session.handle(delayed.arguments))
             advance()
         }
     }
@@ -152,7 +155,7 @@ final class Connection: ChannelDuplexHandler, Subscriber {
             session.end()
             listener.remove(session.id)
         }
-        (context, parser, outputBacklog, heldCommand) = (nil, RequestParser(), OutputQueue(), nil)
+        (context, parser, outputBacklog, delayedSubscribe) = (nil, RequestParser(), OutputQueue(), nil)
         listener.recordBuffers(grewBy: -exchange(&bufferBytes, with: 0))
     }
 
@@ -168,7 +171,8 @@ final class Connection: ChannelDuplexHandler, Subscriber {
         repeat {
             hadOutputSpace = hasOutputSpace
             parse(into: pipeline, session)
-            pipeline.advance(maySubmit: hadOutputSpace, isInputDrained: isBetweenCommands && pipelineEndDetector == nil)
+            pipeline.advance(
+                maySubmit: hadOutputSpace, hasClientPipelineEnded: isBetweenCommands && pipelineEndDetector == nil)
             let isHoldingReplies =
                 !isClosing && !hasInputEnded
                 && pipelineEndDetector?.shouldHoldReplies(replyBytes: pipeline.outputBytes) == true
@@ -181,7 +185,7 @@ final class Connection: ChannelDuplexHandler, Subscriber {
             hasDeferredRead = false
             context.read()
         }
-        let input: Int = parser.bufferedBytes + (heldCommand?.bytes ?? 0)
+        let input: Int = parser.bufferedBytes + (delayedSubscribe?.bytes ?? 0)
         let total = input + session.bufferBytes + pipeline.bufferBytes + unsentBytes
         let growth = total - exchange(&bufferBytes, with: total)
         if growth != 0 { listener.recordBuffers(grewBy: growth) }
@@ -208,12 +212,12 @@ final class Connection: ChannelDuplexHandler, Subscriber {
         }
     }
 
-    private var isBetweenCommands: Bool { parser.isBetweenCommands && heldCommand == nil }
+    private var isBetweenCommands: Bool { parser.isBetweenCommands && delayedSubscribe == nil }
     private var mayRead: Bool { needsInput || parser.unparsedBytes < ListenerLimits.readAheadBytes }
     private var hasOutputSpace: Bool { unsentBytes < ListenerLimits.maximumOutputBytes }
 
     private func mayParse(_ pipeline: Pipeline) -> Bool {
-        !needsInput && !isClosing && hasOutputSpace && pipeline.hasSpace && heldCommand == nil
+        !needsInput && !isClosing && hasOutputSpace && pipeline.hasSpace && delayedSubscribe == nil
     }
 
     private func parse(into pipeline: Pipeline, _ session: Session) {
@@ -228,7 +232,7 @@ final class Connection: ChannelDuplexHandler, Subscriber {
                 count += 1
                 if session.mustDelaySubscription(arguments) {
                     let bytes: Int = arguments.reduce(0) { $0 + $1.count + 32 }
-                    heldCommand = (arguments, bytes, listener.now + ListenerLimits.subscriptionTimeout)
+                    delayedSubscribe = (arguments, bytes, listener.now + ListenerLimits.subscriptionTimeout)
                     break
                 }
                 pipeline.add(session.handle(arguments))
@@ -253,16 +257,16 @@ final class Connection: ChannelDuplexHandler, Subscriber {
         outputBacklog.append(output)
         // Pass the next piece to the channel only when the socket has taken the previous piece.
         while let context, unsentBytes == outputBacklog.byteCount, let piece = outputBacklog.takePiece() {
-            var isFlushing = true
+            var isInsideWriteCall = true
             let buffer = piece.withUnsafeBytes { ByteBuffer(bytes: $0) }
             context.writeAndFlush(wrapOutboundOut(buffer)).assumeIsolated().whenSuccess {
                 [self, length = piece.count] in
                 unsentBytes -= length
-                guard !isFlushing else { return }
+                guard !isInsideWriteCall else { return }
                 lastOutputProgressAt = listener.now
                 advance()
             }
-            isFlushing = false
+            isInsideWriteCall = false
         }
     }
 }

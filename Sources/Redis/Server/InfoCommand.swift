@@ -37,16 +37,16 @@ struct InfoCommand {
     func action(version: ProtocolVersion) -> Action {
         guard sections.contains(.keyspace) else { return .reply(reply().encoded(as: version)) }
         return .deferred { finish in
-            guard !listener.client.listeners.isEmpty else {
+            guard !listener.databaseClient.listeners.isEmpty else {
                 return finish(replyWithCachedCounts().encoded(as: version))
             }
-            listener.client.census.refresh { finish(reply().encoded(as: version)) }
+            listener.databaseClient.census.refresh { finish(reply().encoded(as: version)) }
         }
     }
 
     /// Returns the reply with the cached key counts, without waiting for a new count.
     func replyWithCachedCounts() -> Reply {
-        if sections.contains(.keyspace), !listener.isCutOffFromQuorum { listener.client.census.refresh() }
+        if sections.contains(.keyspace), !listener.isCutOffFromQuorum { listener.databaseClient.census.refresh() }
         return reply()
     }
 
@@ -62,7 +62,8 @@ struct InfoCommand {
         case .server: return server
         case .clients:
             return [
-                ("connected_clients", listener.connections.count), ("blocked_clients", listener.client.blockedCount),
+                ("connected_clients", listener.connections.count),
+                ("blocked_clients", listener.databaseClient.blockedCount),
                 ("maxclients", listener.settings.maximumConnections),
             ]
         case .memory: return memory
@@ -87,7 +88,7 @@ struct InfoCommand {
             }
         case .cluster: return [("cluster_enabled", 0)]
         case .keyspace:
-            return listener.client.census.counts.enumerated().filter { $1.keys > 0 }.map { number, count in
+            return listener.databaseClient.census.counts.enumerated().filter { $1.keys > 0 }.map { number, count in
                 ("db\(number)", "keys=\(count.keys),expires=\(count.expiringKeys),avg_ttl=\(count.averageTTL)")
             }
         }
@@ -119,7 +120,7 @@ struct InfoCommand {
     }
 
     private var statistics: Fields {
-        let (totals, subscriptions) = (listener.statistics, listener.client.subscriptions)
+        let (totals, subscriptions) = (listener.statistics, listener.databaseClient.subscriptions)
         return [
             ("total_connections_received", totals.connections), ("total_commands_processed", totals.commands),
             ("instantaneous_ops_per_sec", totals.commandsPerSecond), ("total_net_input_bytes", totals.inputBytes),

@@ -14,11 +14,11 @@ final class Listener: ClientHost {
     private static let sweepIntervalMilliseconds: Int64 = 500
     /// How many milliseconds a shutdown waits for the pipelines in progress.
     private static let shutdownTimeoutMilliseconds: UInt64 = 5_000
-    /// How long a new connection may take to authenticate before it can be closed to make room for another connection.
+    /// How long a new connection may take to authenticate before it can be closed to admit another connection.
     private static let authenticationGraceMilliseconds: UInt64 = 1_000
 
-    var flushAudit: FlushAudit?
-    var master: AdvertisedMaster
+    var flushCommandAudit: FlushCommandAudit?
+    var advertisedMaster: AdvertisedMaster
     var statistics: ListenerStatistics = ListenerStatistics()
     var slowLog: SlowLog = SlowLog()
     /// The size of the queued writes whose connections have closed.
@@ -30,7 +30,7 @@ final class Listener: ClientHost {
     let startedAt: UInt64
     /// The random ID that identifies this listener in its messages to the executor.
     let senderID = UInt64.random(in: .min ... .max)
-    private(set) lazy var client = DatabaseClient(
+    private(set) lazy var databaseClient = DatabaseClient(
         host: self, settings: settings.databaseClientSettings(sender: senderID))
     private(set) var connections: [Int: Connection] = [:]
     private(set) var isStopping = false
@@ -70,15 +70,15 @@ final class Listener: ClientHost {
         self.logger = logger
         self.clock = clock
         startedAt = clock() / 1_000_000
-        master = AdvertisedMaster(ownAddress: settings.address)
+        advertisedMaster = AdvertisedMaster(ownAddress: settings.address)
     }
 
     func start() {
-        client.onPoll = { [unowned self] in
-            guard let change = master.update(client.listeners, now: now) else { return }
+        databaseClient.onPoll = { [unowned self] in
+            guard let change = advertisedMaster.update(databaseClient.listeners, now: now) else { return }
             SentinelCommand.announce(change, self)
         }
-        client.advance()
+        databaseClient.advance()
         sweep()
     }
 
@@ -93,7 +93,7 @@ final class Listener: ClientHost {
     }
 
     private func awaitConnections(until deadline: UInt64, _ done: EventLoopPromise<Void>) {
-        client.stop()
+        databaseClient.stop()
         if now >= deadline { for connection in connections.values { connection.close() } }
         guard connections.isEmpty else {
             loop.assumeIsolated().scheduleTask(in: .milliseconds(10)) { [self] in
@@ -163,6 +163,7 @@ final class Listener: ClientHost {
         if let largest { drop(largest, "the listener's buffers are full") }
     }
 
+    /// Closes a connection, logs the reason, and counts the connection as dropped in the metrics.
     func drop(_ connection: Connection, _ reason: String) {
         metrics.droppedConnections.increment()
         logger.warning("closed a Redis connection: \(reason)", metadata: ["client": "\(connection.address)"])
@@ -211,7 +212,10 @@ final class Listener: ClientHost {
         checkLinks()
         statistics.sample(now: time)
         if unreportedTraffic != Traffic() { node.recordTraffic(exchange(&unreportedTraffic, with: Traffic())) }
-        let current = (blocked: client.blockedCount, batches: client.batchCount, resends: client.resendCount)
+        let current = (
+            blocked: databaseClient.blockedCount, batches: databaseClient.batchCount,
+            resends: databaseClient.resendCount
+        )
         metrics.blockedClients.increment(current.blocked - lastReportedCounts.blocked)
         metrics.batches.increment(Int(current.batches - lastReportedCounts.batches))
         metrics.resends.increment(Int(current.resends - lastReportedCounts.resends))
@@ -219,17 +223,17 @@ final class Listener: ClientHost {
         loop.assumeIsolated().scheduleTask(in: .milliseconds(Self.sweepIntervalMilliseconds)) { [self] in sweep() }
     }
 
-    /// Updates `isCutOffFromQuorum`. While this listener's polls of the leader fail, which leaves `client.listeners`
-    /// empty, it checks the node's links to its peers. Failed polls alone prove nothing: polls also fail during an
-    /// election, and when they wait behind a large message on a slow link.
+    /// Updates `isCutOffFromQuorum`. While this listener's polls of the leader fail, which leaves
+    /// `databaseClient.listeners` empty, it checks the node's links to its peers. Failed polls alone prove nothing:
+    /// polls also fail during an election, and when they wait behind a large message on a slow link.
     private func checkLinks() {
-        guard client.listeners.isEmpty else { return updateCutOffState(isCutOff: false) }
+        guard databaseClient.listeners.isEmpty else { return updateCutOffState(isCutOff: false) }
         guard !exchange(&isCheckingLinks, with: true) else { return }
         let bound = NIOLoopBound(self, eventLoop: loop)
         node.checkIfCutOff(fromReplicasOf: layout.rootKey) { [loop] isCutOff in
             loop.execute {
                 bound.value.isCheckingLinks = false
-                bound.value.updateCutOffState(isCutOff: isCutOff && bound.value.client.listeners.isEmpty)
+                bound.value.updateCutOffState(isCutOff: isCutOff && bound.value.databaseClient.listeners.isEmpty)
             }
         }
     }
@@ -270,7 +274,7 @@ final class Listener: ClientHost {
         // keep its host alive.
         let bound = NIOLoopBound((self, completion), eventLoop: loop)
         node.call(at: layout.rootKey, message, timeoutMilliseconds: timeout) { [loop] in
-            loop.execute { bound.value.0.client.recordLostLeader() }
+            loop.execute { bound.value.0.databaseClient.recordLostLeader() }
         } completion: { [loop] reply in
             loop.execute { bound.value.1(reply) }
         }
@@ -283,7 +287,7 @@ final class Listener: ClientHost {
             guard !exchange(&isAdvanceQueued, with: true) else { return }
             return loop.assumeIsolated().execute { [self] in
                 isAdvanceQueued = false
-                client.advance()
+                databaseClient.advance()
             }
         }
         let delay = min(milliseconds, 1_000)
@@ -291,7 +295,7 @@ final class Listener: ClientHost {
         nextAdvanceAt = advanceAt
         loop.assumeIsolated().scheduleTask(in: .milliseconds(Int64(delay))) { [self] in
             if nextAdvanceAt == advanceAt { nextAdvanceAt = .max }
-            client.advance()
+            databaseClient.advance()
         }
     }
 }

@@ -69,7 +69,7 @@ package struct ListenerSettings: Sendable {
 
     func databaseClientSettings(sender: UInt64) -> DatabaseClient.Settings {
         DatabaseClient.Settings(
-            database: database, sender: sender, address: address, timeout: timeoutMilliseconds,
+            database: database, listenerID: sender, address: address, timeout: timeoutMilliseconds,
             maximumValueBytes: maximumValueBytes)
     }
 }

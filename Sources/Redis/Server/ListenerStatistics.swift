@@ -10,6 +10,7 @@ struct ListenerStatistics {
 
     var connections: Int = 0
     var rejectedConnections: Int = 0
+    /// The number of commands received, including those that the listener handles itself.
     var commands: Int = 0
     var inputBytes: Int = 0
     var outputBytes: Int = 0

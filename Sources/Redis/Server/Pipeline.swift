@@ -80,7 +80,7 @@ final class Pipeline {
 
     /// Adds a published message to the output. While subscription announcements are queued, the message is queued
     /// behind them, so that it cannot overtake the confirmation of its subscription.
-    func push(_ message: Bytes) {
+    func addPublishedMessage(_ message: Bytes) {
         if subscriptionAnnouncementCount > 0 { add(.reply(message)) } else { output.append(message) }
     }
 
@@ -95,11 +95,13 @@ final class Pipeline {
     /// more writes.
     func abandon() {
         let size: Int = actionBytes + Self.sessionBytes
-        for case .subscriptionAnnouncement(let announcement) in actions { announcement.detach(with: listener.client) }
+        for case .subscriptionAnnouncement(let announcement) in actions {
+            announcement.detach(with: listener.databaseClient)
+        }
         (onProgress, actions, actionBytes, output) = (nil, [], 0, OutputQueue())
         guard let handle = submissionHandle.take() else { return }
         if isBlocked || isReadInFlight { return handle.cancel() }
-        let queued: Int = listener.client.queuedWriteCount(of: handle)
+        let queued: Int = listener.databaseClient.queuedWriteCount(of: handle)
         guard queued > 0 else { return }
         guard listener.abandonedBytes + size <= ListenerLimits.maximumAbandonedBytes else {
             listener.metrics.notAppliedCommands.increment(queued)
@@ -118,8 +120,9 @@ final class Pipeline {
     }
 
     /// Runs the queued actions in order until an action has to wait.
-    /// - Parameter isInputDrained: whether the client's pipeline has ended, and all its commands have been added.
-    func advance(maySubmit: Bool, isInputDrained: Bool) {
+    /// - Parameter hasClientPipelineEnded: whether the client's pipeline has ended, and all its commands have been
+    ///   added.
+    func advance(maySubmit: Bool, hasClientPipelineEnded: Bool) {
         while !isAwaitingResult, let first = actions.first {
             switch first {
             case .reply(let reply):
@@ -149,7 +152,7 @@ final class Pipeline {
                 finishFirstAction(with: announcement.confirmations)
             }
         }
-        if actions.isEmpty, isInputDrained { (mayHaveWritten, rejection) = (false, nil) }
+        if actions.isEmpty, hasClientPipelineEnded { (mayHaveWritten, rejection) = (false, nil) }
     }
 
     /// Starts the subscription announcements that precede the next request. Later announcements must wait, because a
@@ -158,7 +161,7 @@ final class Pipeline {
         for action in actions {
             if case .request = action { return }
             guard case .subscriptionAnnouncement(let announcement) = action, !announcement.isStarted else { continue }
-            announcement.start(with: listener.client) { [self] in onProgress?() }
+            announcement.start(with: listener.databaseClient) { [self] in onProgress?() }
         }
     }
 
@@ -179,15 +182,15 @@ final class Pipeline {
         let startedAt = listener.nowMicroseconds
         // Capture the token name and address now, because the connection may be closed by the time the result arrives.
         let auditIdentity: (token: String?, address: String)? =
-            !isReadInFlight && requests.contains(where: FlushAudit.mayFlush)
+            !isReadInFlight && requests.contains(where: FlushCommandAudit.mayFlush)
             ? (listener.access == nil ? nil : session.user, listener.connections[session.id]?.address ?? "") : nil
-        submissionHandle = listener.client.submit(requests, from: session.identity) { [self] completion in
+        submissionHandle = listener.databaseClient.submit(requests, from: session.identity) { [self] completion in
             listener.recordCompletion(completion, requests: requests, from: session, startedAt: startedAt)
             if let auditIdentity,
-                listener.flushAudit?.record(
+                listener.flushCommandAudit?.record(
                     requests, completion, token: auditIdentity.token, client: auditIdentity.address) != false
             {
-                listener.client.census.invalidate()
+                listener.databaseClient.census.invalidate()
             }
             (isAwaitingResult, isBlocked, isReadInFlight, submissionHandle) = (false, false, false, nil)
             guard !isAbandoned else { return listener.abandonedBytes -= abandonedBytes }

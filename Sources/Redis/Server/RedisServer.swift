@@ -40,7 +40,7 @@ package struct RedisServer: Service {
         let listener = try await loop.submit {
             let listener = try Listener(
                 settings, node: node, access: access, metrics: metrics, loop: loop, logger: logger)
-            listener.flushAudit = FlushAudit(trail: audit, database: settings.database, logger: logger)
+            listener.flushCommandAudit = FlushCommandAudit(trail: audit, database: settings.database, logger: logger)
             return NIOLoopBound(listener, eventLoop: loop)
         }.get()
         let channel: any Channel
@@ -63,7 +63,7 @@ package struct RedisServer: Service {
         ServerBootstrap(group: loop)
             .serverChannelOption(.backlog, value: 4_096)
             .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
-            .serverChannelInitializer { $0.closingOnExec() }
+            .serverChannelInitializer { $0.closeOnExecFuture() }
             .childChannelOption(.socketOption(.so_keepalive), value: 1)
             .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
             .childChannelOption(.allowRemoteHalfClosure, value: true)

@@ -24,6 +24,7 @@ package struct RequestParser {
 
     package var unparsedBytes: Int { buffer.count - offset }
     var spareBytes: Int { buffer.capacity - buffer.count }
+    /// The approximate memory in use: the input buffer, including its parsed part, and the current command's arguments.
     package var bufferedBytes: Int { buffer.count + requestBytes + 32 * arguments.count }
     package var isBetweenCommands: Bool { unparsedBytes == 0 && remainingArgumentCount == 0 }
 

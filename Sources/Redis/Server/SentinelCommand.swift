@@ -5,10 +5,10 @@ import KVRedisExecutor
 enum SentinelCommand {
     static func run(_ arguments: [Bytes], _ listener: Listener) throws -> Reply {
         let (ownAddress, name) = (listener.settings.address, listener.settings.database)
-        let otherListeners = listener.client.listeners.map(\.address).filter { $0 != ownAddress }
+        let otherListeners = listener.databaseClient.listeners.map(\.address).filter { $0 != ownAddress }
         var description: Reply {
             describe(
-                listener.master.addressToAdvertise(), name: name,
+                listener.advertisedMaster.addressToAdvertise(), name: name,
                 flags: listener.isCutOffFromQuorum ? "master,s_down,disconnected" : "master",
                 ["num-other-sentinels": "\(otherListeners.count)", "quorum": "1", "num-slaves": "0"])
         }
@@ -18,7 +18,7 @@ enum SentinelCommand {
         case ("myid", 2): return .text(ServerCommands.runID(listener))
         case ("get-master-addr-by-name", 3):
             guard namesThisDatabase, !listener.isCutOffFromQuorum else { return .nullArray }
-            let (host, port) = split(listener.master.addressToAdvertise())
+            let (host, port) = split(listener.advertisedMaster.addressToAdvertise())
             return .array([.text(host), .text(port)])
         case ("master", 3) where namesThisDatabase: return description
         case ("replicas", 3) where namesThisDatabase, ("slaves", 3) where namesThisDatabase: return .array([])
@@ -34,7 +34,7 @@ enum SentinelCommand {
     static func announce(_ change: AdvertisedMaster.Switch, _ listener: Listener) {
         let (old, new) = (split(change.old), split(change.new))
         let message: String = "\(listener.settings.database) \(old.host) \(old.port) \(new.host) \(new.port)"
-        listener.client.subscriptions.deliver(Array(message.utf8), channel: SentinelChannel.switchMaster)
+        listener.databaseClient.subscriptions.deliver(Array(message.utf8), channel: SentinelChannel.switchMaster)
     }
 
     private static func describe(

@@ -36,7 +36,7 @@ final class Session {
         credentials = Credentials(
             access: listener.access, databasePrefix: listener.layout.prefix,
             readOnlyConnectionLimit: listener.metrics.readOnlyConnectionLimit)
-        subscriptions = SubscriptionState(client: listener.client, subscriber: connection)
+        subscriptions = SubscriptionState(databaseClient: listener.databaseClient, subscriber: connection)
     }
 
     var isAuthenticated: Bool { credentials.grant != nil }
@@ -88,7 +88,7 @@ final class Session {
         } catch {
             return reject(arguments, error)
         }
-        activity.note(call)
+        activity.record(call)
         do {
             if transaction.isOpen, let action = try handleInTransaction(call) { return action }
             return try run(call)
@@ -169,7 +169,7 @@ final class Session {
                     }
                     let removal: SubscriptionAnnouncement = try subscriptions.applyCommand(
                         call.arguments, version: protocolVersion, readOnlyTokenName: readOnlyTokenName)
-                    defer { removal.detach(with: listener.client) }
+                    defer { removal.detach(with: listener.databaseClient) }
                     return .responded(removal.confirmations)
                 } catch { return .responded(Self.reply(for: error).encoded(as: protocolVersion)) }
             }
@@ -196,7 +196,7 @@ final class Session {
         switch name {
         case "exec", "discard": throw CommandError("\(name.uppercased()) without MULTI")
         case "multi": transaction.open()
-        case "watch": return request(.watch(try transaction.unwatchedKeys(arguments[1...], in: database)))
+        case "watch": return request(.watch(try transaction.validateNewWatchKeys(arguments[1...], in: database)))
         case "unwatch": transaction = TransactionState()
         case "select": database = try arguments[1].databaseNumber()
         case "auth": try credentials.authenticate(arguments[1...])

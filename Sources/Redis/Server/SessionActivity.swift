@@ -32,7 +32,7 @@ struct SessionActivity {
         return "\(lastCommandName)|\(word)"
     }
 
-    mutating func note(_ call: Request.Call) {
+    mutating func record(_ call: Request.Call) {
         let name: String = call.command.name
         let mayHaveSubcommand: Bool = call.command.arity < 0 && call.arguments.count > 1 && call.arguments[1].count < 32
         (lastCommandName, lastSubcommand) = (name, mayHaveSubcommand ? call.arguments[1] : nil)

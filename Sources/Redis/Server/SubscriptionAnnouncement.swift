@@ -29,9 +29,9 @@ final class SubscriptionAnnouncement {
 
     /// Sends the announcement to the executor.
     /// - Parameter onDone: not called if the announcement is already done when this method returns.
-    func start(with client: DatabaseClient, onDone: @escaping () -> Void) {
+    func start(with databaseClient: DatabaseClient, onDone: @escaping () -> Void) {
         let precedesWrites: Bool = if case .addition(let precedesWrites) = kind { precedesWrites } else { false }
-        client.announce(topics, precedesWrites: precedesWrites) { [self] in
+        databaseClient.announce(topics, precedesWrites: precedesWrites) { [self] in
             isDone = true
             quota.abandonedBytes -= abandonedBytes
             if isStarted { onDone() }
@@ -41,8 +41,8 @@ final class SubscriptionAnnouncement {
 
     /// Lets the announcement continue with no client waiting for it, and charges its size to the quota. A removal that
     /// has not started is sent now, because the executor would otherwise keep counting the subscriber.
-    func detach(with client: DatabaseClient) {
-        if case .removal = kind, !isStarted { start(with: client) {} }
+    func detach(with databaseClient: DatabaseClient) {
+        if case .removal = kind, !isStarted { start(with: databaseClient) {} }
         guard isStarted, !isDone else { return }
         (confirmations, abandonedBytes) = ([], topics.reduce(0) { $0 + $1.memoryBytes })
         quota.abandonedBytes += abandonedBytes

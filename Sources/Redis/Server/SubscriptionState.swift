@@ -7,7 +7,7 @@ struct SubscriptionState {
         "more than \(ListenerLimits.maximumAbandonedBytes) bytes of subscription changes are waiting for the leader; retry later"
     )
 
-    private let client: DatabaseClient
+    private let databaseClient: DatabaseClient
     private unowned let subscriber: Connection
     /// The subscribed topics, each with its position in the order of subscription and the quota that it was charged to.
     /// The quota is stored because a client can change its token while it is subscribed.
@@ -16,8 +16,8 @@ struct SubscriptionState {
     private(set) var bytes = 0
     private(set) var patternCount: Int = 0
 
-    init(client: DatabaseClient, subscriber: Connection) {
-        self.client = client
+    init(databaseClient: DatabaseClient, subscriber: Connection) {
+        self.databaseClient = databaseClient
         self.subscriber = subscriber
     }
 
@@ -26,8 +26,8 @@ struct SubscriptionState {
     /// Whether new subscriptions must be rejected, because too many subscription changes have not reached the leader
     /// yet.
     func isBacklogged(readOnlyTokenName: String?) -> Bool {
-        let quota: SubscriptionQuota = client.subscriptions.quota(forReadOnlyToken: readOnlyTokenName)
-        return quota.abandonedBytes + client.backlogBytes > ListenerLimits.maximumAbandonedBytes
+        let quota: SubscriptionQuota = databaseClient.subscriptions.quota(forReadOnlyToken: readOnlyTokenName)
+        return quota.abandonedBytes + databaseClient.announcementBacklogBytes > ListenerLimits.maximumAbandonedBytes
     }
 
     /// Handles (P)SUBSCRIBE and (P)UNSUBSCRIBE.
@@ -37,7 +37,7 @@ struct SubscriptionState {
         let name = arguments[0].keyword
         let (isPattern, isAdding) = (name.hasPrefix("p"), !name.hasSuffix("unsubscribe"))
         var names: ArraySlice<Bytes> = arguments.dropFirst()
-        let quota = client.subscriptions.quota(forReadOnlyToken: readOnlyTokenName)
+        let quota = databaseClient.subscriptions.quota(forReadOnlyToken: readOnlyTokenName)
         if isAdding {
             guard !isBacklogged(readOnlyTokenName: readOnlyTokenName) else { throw Self.backlogError }
             // Check lazily, so that a command far beyond the quota fails early.
@@ -77,7 +77,7 @@ struct SubscriptionState {
         guard let quota = topics.first?.value.quota else { return }
         let all = Array(topics.keys)
         for topic in all { _ = remove(topic) }
-        SubscriptionAnnouncement(.removal, of: all, quota: quota, confirmations: []).detach(with: client)
+        SubscriptionAnnouncement(.removal, of: all, quota: quota, confirmations: []).detach(with: databaseClient)
     }
 
     private mutating func add(_ topic: Topic, to quota: SubscriptionQuota) -> Bool {
@@ -87,7 +87,7 @@ struct SubscriptionState {
         quota.add(topic)
         if topic.isPattern { patternCount += 1 }
         bytes += topic.memoryBytes
-        client.subscriptions.add(subscriber, to: topic)
+        databaseClient.subscriptions.add(subscriber, to: topic)
         return true
     }
 
@@ -96,7 +96,7 @@ struct SubscriptionState {
         removed.quota.remove(topic)
         if topic.isPattern { patternCount -= 1 }
         bytes -= topic.memoryBytes
-        client.subscriptions.remove(subscriber, from: topic)
+        databaseClient.subscriptions.remove(subscriber, from: topic)
         return true
     }
 }

@@ -12,7 +12,7 @@ struct TransactionState {
     private(set) var isOpen = false
     private var calls: [Request.Call] = []
     private var callBytes = 0
-    private var hasFailed = false
+    private var hasQueueingFailed = false
     private var watches: [Request.Watch] = []
     private var watchedKeys: Set<WatchedKey> = []
     private var watchBytes = 0
@@ -25,11 +25,12 @@ struct TransactionState {
 
     mutating func open() { isOpen = true }
 
-    mutating func fail() { (hasFailed, calls, callBytes) = (true, [], 0) }
+    /// Discards the queued commands, and makes EXEC fail with EXECABORT.
+    mutating func fail() { (hasQueueingFailed, calls, callBytes) = (true, [], 0) }
     mutating func failWatch() { hasWatchFailed = true }
 
     mutating func queue(_ call: Request.Call) throws {
-        guard !hasFailed else { return }
+        guard !hasQueueingFailed else { return }
         callBytes += call.bytes
         guard calls.count < ListenerLimits.maximumQueuedCommands, callBytes <= ListenerLimits.maximumQueuedBytes else {
             fail()
@@ -42,7 +43,7 @@ struct TransactionState {
 
     /// Returns the keys that are not watched yet, because watching a key again must not hide an earlier change to it.
     /// If these keys would exceed the limits, marks the WATCH as failed and throws.
-    mutating func unwatchedKeys(_ keys: ArraySlice<Bytes>, in database: Int) throws -> [Bytes] {
+    mutating func validateNewWatchKeys(_ keys: ArraySlice<Bytes>, in database: Int) throws -> [Bytes] {
         var seen: Set<Bytes> = []
         let new = keys.filter {
             !watchedKeys.contains(WatchedKey(database: database, key: $0)) && seen.insert($0).inserted
@@ -70,7 +71,7 @@ struct TransactionState {
     /// - Parameter respond: returns the step for a queued command that the listener handles itself, because it has no
     ///   `handler` for the executor to run.
     func makeRequestBody(respond: (Request.Call) -> Request.Step) throws -> Request.Body? {
-        guard !hasFailed else {
+        guard !hasQueueingFailed else {
             throw CommandError(code: "EXECABORT", "Transaction discarded because of previous errors.")
         }
         guard !hasWatchFailed else { return nil }

@@ -30,6 +30,7 @@ final class PageSpool {
         pageLengthsInFile.append(page.count)
     }
 
+    /// Adds the buffered records to a snapshot. Warns about each Redis database that a restore has paused.
     func write(to writer: inout SnapshotWriter) throws {
         try replay { page in
             for entry in try BackupPage(page).records() {

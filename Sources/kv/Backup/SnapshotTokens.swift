@@ -57,7 +57,7 @@ struct SnapshotTokens {
     /// token. If the controller does not provide the tokens, prints a warning and returns `nil`.
     func fetch() async -> TokenLedger? {
         do {
-            return try await isAdministrator() == true ? try await ClusterTokens(target).backup() : nil
+            return try await isAdministrator() == true ? try await ClusterTokens(target).fetchBackup() : nil
         } catch {
             Output.note("warning: the snapshot does not include the cluster's tokens: \(Self.cause(of: error))")
             return nil
@@ -76,14 +76,14 @@ struct SnapshotTokens {
             throw CommandFailure(.error, "the snapshot has no tokens; omit --tokens, or use `kv security restore`")
         }
         let plan: Plan
-        do { plan = try await compare(saved, isForced: tokensFlag == true) } catch { plan = .failure(error) }
+        do { plan = try await planMerge(saved, isForced: tokensFlag == true) } catch { plan = .failure(error) }
         if tokensFlag == true, case .skip(let reason) = plan {
             throw CommandFailure(.error, "cannot restore the snapshot's tokens: \(reason)")
         }
         return plan
     }
 
-    private func compare(_ saved: TokenLedger, isForced: Bool) async throws -> Plan {
+    private func planMerge(_ saved: TokenLedger, isForced: Bool) async throws -> Plan {
         if let problem = saved.backupProblem { throw CommandFailure(.error, problem) }
         guard let isAdministrator = try await isAdministrator() else {
             return .skip(reason: "this cluster does not use tokens")
@@ -91,7 +91,8 @@ struct SnapshotTokens {
         guard isAdministrator else { return .skip(reason: "that needs an admin token") }
         let cluster = ClusterTokens(target)
         let current: TokenLedger
-        do { current = try await cluster.backup() } catch let failure as CommandFailure where failure.httpStatus == 404
+        do { current = try await cluster.fetchBackup() } catch let failure as CommandFailure
+            where failure.httpStatus == 404
         {
             return .skip(reason: "that needs release 0.3.0 or later on the controller")
         }

@@ -7,6 +7,7 @@ import KVServer
 
 /// The command-line options that select the cluster's endpoints and the request timeout.
 struct TargetOptions: ParsableArguments {
+    /// The URL of the controller in the built-in configuration.
     static let defaultURL = "http://127.0.0.1:8000"
     /// The URLs of the nodes in the built-in configuration.
     static let defaultNodeURLs = (8001...8004).map { "http://127.0.0.1:\($0)" }
@@ -52,11 +53,11 @@ struct TargetOptions: ParsableArguments {
     func client(node: String? = nil) -> CommandClient { client(to: node.map { .node($0) } ?? .anyServer) }
 
     /// A client for requests that only the controller handles.
-    func controller() -> CommandClient { client(to: .controller) }
+    func controllerClient() -> CommandClient { client(to: .controller) }
 
     /// One controller client for each endpoint that the user specified.
     func controllerClients() -> [CommandClient] {
-        urls?.map { CommandClient([endpoint($0)], to: .controller) } ?? [controller()]
+        urls?.map { CommandClient([endpoint($0)], to: .controller) } ?? [controllerClient()]
     }
 
     /// The client-side timeout. It is slightly longer than the server's, because the server can report the outcome more

@@ -23,7 +23,7 @@ enum ClientSecurity {
     }
 
     /// Returns the transport for a process that belongs to `cluster`. It uses the cluster's certificates and no token.
-    static func transport(forMemberOf cluster: ServerSecurity) -> Transport {
+    static func transport(forProcessIn cluster: ServerSecurity) -> Transport {
         Transport(Access(tlsSettings: cluster.certificates?.client, token: nil))
     }
 }

@@ -41,31 +41,31 @@ final class CommandClient: Sendable {
     }
 
     /// The server that receives the next request.
-    func server() async throws(CommandFailure) -> Endpoint { try await select(excluding: []).server }
+    func currentEndpoint() async throws(CommandFailure) -> Endpoint { try await select(excluding: []).server }
 
     /// Like `Endpoint.request`, with failover.
     func request(
-        _ method: Transport.Method, _ target: String, headers: [(String, String)] = [], body: [UInt8]? = nil
+        _ method: Transport.Method, _ path: String, headers: [(String, String)] = [], body: [UInt8]? = nil
     ) async throws(CommandFailure) -> ServerResponse {
-        if method == .get, probe.destination == .anyServer { return try await hedgedRead(target, headers) }
+        if method == .get, probe.destination == .anyServer { return try await hedgedRead(path, headers) }
         return try await withFailover(isWrite: method != .get) { server async throws(CommandFailure) in
-            try await server.request(method, target, headers: headers, body: body)
+            try await server.request(method, path, headers: headers, body: body)
         }
     }
 
     /// Opens a stream of server-sent events, which resumes after the event `id`.
-    func events(_ target: String, after id: String?, heartbeatSeconds: Int? = nil) async throws(CommandFailure)
+    func events(_ path: String, after id: String?, heartbeatSeconds: Int? = nil) async throws(CommandFailure)
         -> EventStream
     {
         // If an endpoint is already selected, the previous stream broke, so try the other endpoints first.
         if let previous = state.locked({ $0.selection }) { demote(previous.index) }
         return try await withFailover(isWrite: false) { server async throws(CommandFailure) in
-            try await server.events(target, after: id, heartbeatSeconds: heartbeatSeconds)
+            try await server.events(path, after: id, heartbeatSeconds: heartbeatSeconds)
         }
     }
 
     /// Returns the next event, or `nil` when the server has closed the stream.
-    func next(_ events: inout EventStream) async throws(CommandFailure) -> EventParser.Event? {
+    func nextEvent(_ events: inout EventStream) async throws(CommandFailure) -> EventParser.Event? {
         do throws(TransportFailure) { return try await events.next() } catch {
             throw currentServer.failure(error, isWrite: false)
         }
@@ -83,7 +83,7 @@ final class CommandClient: Sendable {
                     group.addTask { .success(endpoint) }
                     continue
                 }
-                group.addTask { await probe.resolve(endpoint.limitingTimeout(to: .seconds(1))) }
+                group.addTask { await probe.resolve(endpoint.replacingTimeout(with: .seconds(1))) }
             }
             var responding: [Endpoint] = []
             for await case .success(let endpoint) in group { responding.append(endpoint) }
@@ -93,9 +93,9 @@ final class CommandClient: Sendable {
     }
 
     func fetchDocument<Document: Decodable>(
-        _ target: String, as type: Document.Type
+        _ path: String, as type: Document.Type
     ) async throws(CommandFailure) -> Document {
-        try decode(type, from: try await request(.get, target))
+        try decode(type, from: try await request(.get, path))
     }
 
     func decode<Document: Decodable>(
@@ -106,6 +106,8 @@ final class CommandClient: Sendable {
 
     private var currentServer: Endpoint { state.locked { $0.selection?.server } ?? endpoints[0] }
 
+    /// Returns the current selection. If there is none, probes the endpoints whose indices are not in `failed`, and
+    /// selects the first that passes.
     private func select(excluding failed: [Int]) async throws(CommandFailure) -> Selection {
         let currentState = state.locked { $0 }
         if let selection = currentState.selection { return selection }
@@ -153,7 +155,7 @@ final class CommandClient: Sendable {
     }
 
     /// Sends a hedged read. A server can hang after its probe, so a slow read is also sent to the next endpoint.
-    private func hedgedRead(_ target: String, _ headers: [(String, String)]) async throws(CommandFailure)
+    private func hedgedRead(_ path: String, _ headers: [(String, String)]) async throws(CommandFailure)
         -> ServerResponse
     {
         let first = try await select(excluding: [])
@@ -164,13 +166,13 @@ final class CommandClient: Sendable {
         ) { [self] index in
             let endpoint = endpoints[index]
             if index != first.index,
-                case .failure(let failure) = await probe.resolve(endpoint.limitingTimeout(to: deadline - .now))
+                case .failure(let failure) = await probe.resolve(endpoint.replacingTimeout(with: deadline - .now))
             {
                 return .failure(failure)
             }
             do throws(CommandFailure) {
-                let response = try await endpoint.limitingTimeout(to: deadline - .now).request(
-                    .get, target, headers: headers)
+                let response = try await endpoint.replacingTimeout(with: deadline - .now).request(
+                    .get, path, headers: headers)
                 return .success((index, .success(response)))
             } catch {
                 // A permanent failure, such as an absent key, also wins the race.

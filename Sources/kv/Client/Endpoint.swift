@@ -44,7 +44,7 @@ struct Endpoint: Sendable {
     /// Returns an endpoint for another server, with the same credentials and timeout.
     func sibling(at url: String) -> Endpoint { Endpoint(url: url, timeout: timeout, transport: transport) }
 
-    func limitingTimeout(to timeout: Duration) -> Endpoint {
+    func replacingTimeout(with timeout: Duration) -> Endpoint {
         var endpoint = self
         endpoint.timeout = max(.milliseconds(1), timeout)
         return endpoint

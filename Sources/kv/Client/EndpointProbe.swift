@@ -23,6 +23,8 @@ struct EndpointProbe: Sendable {
     /// address, and is accepted only if it is a node of the default cluster.
     let defaultControllerURL: String?
 
+    /// Probes an endpoint, and returns the server that should receive the requests: the endpoint itself, or the
+    /// controller whose address it reports.
     func resolve(_ endpoint: Endpoint) async -> Result<Endpoint, CommandFailure> {
         guard hasAlternatives || destination != .anyServer || endpoint.hasPath else { return .success(endpoint) }
         do throws(CommandFailure) {

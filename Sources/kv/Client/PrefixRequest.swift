@@ -5,6 +5,7 @@ struct PrefixRequest {
     let reader: KeyReader
     let prefix: String?
 
+    /// Counts the keys that have the prefix and are in `range`, including internal records of Redis databases.
     func count(in range: RangeOptions) async throws(CommandFailure) -> Int {
         try await run(.get, "/count", range.parameters, deletes: false)
     }

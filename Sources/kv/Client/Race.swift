@@ -3,7 +3,9 @@
 enum Race {
     private enum Event<Value: Sendable>: Sendable {
         case succeeded(Value)
+        /// The attempt for the candidate at this index failed.
         case failed(Int, CommandFailure)
+        /// The head start of the attempt for the candidate at this index has elapsed.
         case slow(Int)
     }
 

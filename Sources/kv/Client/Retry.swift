@@ -18,12 +18,12 @@ struct Retry: Sendable {
 
     /// Calls `attempt` until it succeeds, fails permanently, or the timeout has elapsed.
     /// - Parameters:
-    ///   - explanation: builds the timeout message from the message of the last failure.
+    ///   - timeoutMessage: builds the timeout message from the message of the last failure.
     ///   - attempt: one attempt; transient failures are retried.
     /// - Throws: a permanent failure of `attempt`, unchanged, or an error of `sleeper`. After the timeout, it throws a
-    ///   failure with the last failure's code and the message from `explanation`.
+    ///   failure with the last failure's code and the message from `timeoutMessage`.
     func run<Response>(
-        explanation: (_ last: String) -> String, _ attempt: () async throws -> Response
+        timeoutMessage: (_ last: String) -> String, _ attempt: () async throws -> Response
     ) async throws -> Response {
         let deadline = now() + timeout
         while true {
@@ -31,7 +31,7 @@ struct Retry: Sendable {
                 return try await attempt()
             } catch let failure as CommandFailure where failure.isTransient {
                 guard now() + Retry.interval <= deadline else {
-                    throw CommandFailure(failure.code, explanation(failure.message), isTransient: true)
+                    throw CommandFailure(failure.code, timeoutMessage(failure.message), isTransient: true)
                 }
             }
             try await sleeper(Retry.interval)

@@ -24,7 +24,7 @@ struct ListAlarms: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let client = target.controller()
+        let client = target.controllerClient()
         let nodes = try await client.fetchDocument("/health", as: HealthDocument.self).alarm ?? []
         if output.output == .json {
             return Terminal.write(Output.json(Array(try JSONEncoder().encode(["alarm": nodes]))))
@@ -46,7 +46,7 @@ struct AcknowledgeAlarm: AsyncParsableCommand {
     @OptionGroup var target: TargetOptions
 
     func run() async throws {
-        let client = target.controller()
+        let client = target.controllerClient()
         let response = try await client.request(.post, "/alarm/acknowledge")
         let names = try client.decode(AcknowledgedDocument.self, from: response).acknowledged
         Output.note(

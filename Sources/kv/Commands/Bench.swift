@@ -93,6 +93,7 @@ struct BenchBackends: AsyncParsableCommand {
         return plan
     }
 
+    /// The backends to measure, and their baselines (direct library calls).
     private func contenders() throws -> [BenchContender] {
         let plugins = plugin.map { BenchContender(backend: BenchBackends.pluginBackend($0), baseline: nil) }
         for library in plugin {

@@ -112,9 +112,9 @@ struct BenchCluster: AsyncParsableCommand {
 
         func show(_ progress: LoadRun.Progress) {
             current.locked { current in
-                if progress.stage != current.stage {
+                if progress.phaseName != current.stage {
                     current.bar.erase()
-                    current = (progress.stage, ProgressBar())
+                    current = (progress.phaseName, ProgressBar())
                 }
                 current.bar.show(current.stage, UInt64(progress.done), of: UInt64(progress.total))
             }

@@ -29,7 +29,7 @@ struct CompactBackend: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let client = target.controller()
+        let client = target.controllerClient()
         if let name { return try await compact(name, client) }
         var failed: [String] = []
         for name in try await client.fetchDocument("/nodes", as: NodesDocument.self).nodes.map(\.name).sorted() {
@@ -57,7 +57,7 @@ struct CompactBackend: AsyncParsableCommand {
         defer { bar.erase() }
         while true {
             let change = try await Retry(for: Self.retryTimeout).run(
-                explanation: { "the result of compacting \(name) is unknown: \($0); see `kv status`" },
+                timeoutMessage: { "the result of compacting \(name) is unknown: \($0); see `kv status`" },
                 { try await Self.fetchNewBackendChange(after: before, at: path, client) })
             if change.state == .running {
                 bar.show(Terminal.printable(name), fraction: Double(min(max(change.percent, 0), 100)) / 100)

@@ -87,8 +87,8 @@ struct CompareBackends: AsyncParsableCommand {
         }
         try directory.checkSpace(for: data, selected.map { try $0.candidate }, plan)
         var warnings = [Build.benchmarkWarning, directory.warning].compactMap(\.self)
-        if data.count < CompareBackends.minimumReliableKeyCount {
-            warnings.append("with only \(counted(data.count, "key")), fixed overhead distorts the results")
+        if data.keyCount < CompareBackends.minimumReliableKeyCount {
+            warnings.append("with only \(counted(data.keyCount, "key")), fixed overhead distorts the results")
         }
         for warning in warnings { Output.note("warning: \(warning)") }
 
@@ -153,7 +153,7 @@ struct CompareBackends: AsyncParsableCommand {
         guard let data = sampler.finish() else {
             throw CommandFailure(.error, "the snapshot contains no keys; omit --from to compare with generated data")
         }
-        Output.note("sampled \(data.count) of \(counted(sampler.seenCount, "key"))")
+        Output.note("sampled \(data.keyCount) of \(counted(sampler.seenCount, "key"))")
         return data
     }
 

@@ -124,7 +124,7 @@ struct BackendLocation {
     }
 
     /// Reads the backend type, cluster level and partition count of a node's data directory from its marker files.
-    static func readExisting(_ path: String) throws -> (place: BackendLocation, partitions: Int) {
+    static func readExisting(_ path: String) throws -> (location: BackendLocation, partitions: Int) {
         let path = absolutePath(path)
         guard try !DataDirectory.isBeingSetAside(path) else {
             throw CommandFailure(

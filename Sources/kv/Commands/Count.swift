@@ -9,7 +9,7 @@ struct Count: AsyncParsableCommand {
 
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
-    @OptionGroup var records: InternalRecordOptions
+    @OptionGroup var internalRecords: InternalRecordOptions
 
     @Option(help: "Send the request to this node.")
     var node: String?
@@ -32,7 +32,7 @@ struct Count: AsyncParsableCommand {
     }
 
     private func countKeys(_ reader: KeyReader) async throws -> Int {
-        var mayHaveRedisRecords: Bool = records.hidesInternalRecords(under: prefix)
+        var mayHaveRedisRecords: Bool = internalRecords.hidesInternalRecords(under: prefix)
         if mayHaveRedisRecords, prefix?.isEmpty ?? true {
             // The keys of a Redis database start with a hash tag. Most clusters have no such key, and can use the
             // faster server-side count.

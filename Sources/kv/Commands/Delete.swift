@@ -19,7 +19,7 @@ struct Delete: AsyncParsableCommand {
     )
 
     @OptionGroup var target: TargetOptions
-    @OptionGroup var records: InternalRecordOptions
+    @OptionGroup var internalRecords: InternalRecordOptions
 
     @Option(help: ArgumentHelp("Delete only if the key has this version.", valueName: "version"))
     var ifVersion: String?
@@ -53,14 +53,14 @@ struct Delete: AsyncParsableCommand {
         guard let key else {
             var deletion: PrefixDeletion = PrefixDeletion(reader, prefix: prefix ?? "")
             let count: Int =
-                records.isRaw
+                internalRecords.treatsAsOrdinaryKeys
                 ? try await PrefixRequest(reader: reader, prefix: prefix).delete(all: all, dryRun: dryRun)
                 : try await deletion.run(isDryRun: dryRun)
             Output.line(String(count))
             if dryRun { Output.note("dry run: no keys were deleted") }
             return
         }
-        if !records.isRaw {
+        if !internalRecords.treatsAsOrdinaryKeys {
             let writeGuard: RedisWriteGuard = RedisWriteGuard(reader: reader)
             try await writeGuard.rejectInternalRecord(key)
             if try await writeGuard.deleteLargeCollection(key, ifVersion: ifVersion) { return }

@@ -17,7 +17,7 @@ struct Drain: AsyncParsableCommand {
     var dryRun = false
 
     func run() async throws {
-        let client = target.controller()
+        let client = target.controllerClient()
         let path = "/nodes/\(name.percentEncoded)/drain"
         if dryRun { return try await showPlan(path, client) }
         _ = try await client.request(.post, path)
@@ -57,7 +57,7 @@ struct Undrain: AsyncParsableCommand {
     @Argument(help: "The node's name.") var name: String
 
     func run() async throws {
-        let client = target.controller()
+        let client = target.controllerClient()
         _ = try await client.request(.post, "/nodes/\(name.percentEncoded)/undrain")
         Output.note("\(name) can hold replicas again")
     }

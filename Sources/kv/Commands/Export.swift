@@ -21,7 +21,7 @@ struct Export: AsyncParsableCommand {
     private static let maximumTextValueBytes = 16 << 20
 
     @OptionGroup var target: TargetOptions
-    @OptionGroup var records: InternalRecordOptions
+    @OptionGroup var internalRecords: InternalRecordOptions
 
     @Option(help: "Export only keys with this prefix.")
     var prefix: String?
@@ -68,7 +68,11 @@ struct Export: AsyncParsableCommand {
             let entry: ImportEntry = ImportEntry(
                 key: Key(unchecked: Array(listedEntry.key.utf8)), value: listedEntry.value,
                 expiresAt: listedEntry.expiresAt ?? 0)
-            if records.isRaw { try add(entry) } else { try await redisExport.export(entry, to: add) }
+            if internalRecords.treatsAsOrdinaryKeys {
+                try add(entry)
+            } else {
+                try await redisExport.export(entry, to: add)
+            }
         }
         try output.write(buffer)
         return count

@@ -22,7 +22,7 @@ struct Import: AsyncParsableCommand {
             """)
 
     @OptionGroup var target: TargetOptions
-    @OptionGroup var records: InternalRecordOptions
+    @OptionGroup var internalRecords: InternalRecordOptions
 
     @Flag(help: "Replace the values and expiry times of existing keys.")
     var overwrite = false
@@ -69,7 +69,7 @@ struct Import: AsyncParsableCommand {
         let writer = ImportWriter(store: try await client.makeStoreClient(), overwrites: overwrite, isDryRun: dryRun)
         let report = ImportReport(isDryRun: dryRun)
         defer { report.printTotals() }
-        if records.isRaw {
+        if internalRecords.treatsAsOrdinaryKeys {
             try await Importer.run(&source, writer, report)
         } else {
             var guardedSource: RedisImportGuard = RedisImportGuard(source, reader, report, overwrites: overwrite)

@@ -10,7 +10,7 @@ struct Increment: AsyncParsableCommand {
 
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
-    @OptionGroup var records: InternalRecordOptions
+    @OptionGroup var internalRecords: InternalRecordOptions
 
     @Option(help: .duration("The time to live, if this increment creates the key."))
     var ttl: DurationArgument<Seconds>?
@@ -25,7 +25,7 @@ struct Increment: AsyncParsableCommand {
     func run() async throws {
         let reader: KeyReader = KeyReader(target)
         let client: CommandClient = reader.client
-        if !records.isRaw { try await RedisWriteGuard(reader: reader).rejectInternalRecord(key) }
+        if !internalRecords.treatsAsOrdinaryKeys { try await RedisWriteGuard(reader: reader).rejectInternalRecord(key) }
         let expiry = ttl.map { ",\"ttl\":\($0.seconds)" } ?? ""
         let response = try await client.request(
             .post, try target.pathForKey(key, suffix: "/increment"), headers: [("content-type", "application/json")],

@@ -53,7 +53,7 @@ struct Invite: AsyncParsableCommand {
         let cluster = source.path(overrides) == nil ? nil : try source.load(overrides)
         var target = target
         if target.urls == nil { target.url = cluster?.consoleURLs.joined(separator: ",") }
-        let client: CommandClient = target.controller()
+        let client: CommandClient = target.controllerClient()
         let joinPath: String = target.pathWithQuery("/join", [("name", name), ("replace", replace ? "true" : nil)])
         var invitation = InvitationFile(
             cluster: try await client.fetchDocument(joinPath, as: JoinDocument.self), host: address?.lowercased())
@@ -80,6 +80,8 @@ struct Invite: AsyncParsableCommand {
             """)
     }
 
+    /// Issues the new node's certificate and private key. The certificate names `--address`, the loopback addresses and
+    /// `sharedHosts`, which come from the cluster's configuration template.
     private func issueCredentials(_ cluster: ClusterConfiguration?, sharedHosts: [String]) throws
         -> InvitationFile.Credentials
     {

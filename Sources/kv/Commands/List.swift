@@ -13,7 +13,8 @@ struct List: AsyncParsableCommand {
 
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
-    @OptionGroup var records: InternalRecordOptions
+    /// `--internal`, which also lists the internal records of Redis databases.
+    @OptionGroup var internalRecords: InternalRecordOptions
 
     @Option(help: "The maximum number of keys.")
     var limit: Int?
@@ -44,7 +45,7 @@ struct List: AsyncParsableCommand {
                 prefix, cursor: cursor, limit: min(remaining, List.keysPerPage),
                 [("values", values ? "true" : nil)] + range.parameters)
             let page: KeysDocument =
-                records.hidesInternalRecords(under: prefix)
+                internalRecords.hidesInternalRecords(under: prefix)
                 ? try await InternalRecordFilter(reader: reader).apply(to: unfilteredPage) : unfilteredPage
             switch output.output ?? .raw {
             case .json:

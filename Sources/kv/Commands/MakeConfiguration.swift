@@ -140,15 +140,15 @@ struct MakeConfiguration: AsyncParsableCommand {
     }
 
     var configurationText: String {
-        func processJSON(
-            _ name: String, _ host: String, _ port: Int, peer: Int?, control: Int? = nil, zone: String? = nil
+        func processEntryJSON(
+            _ name: String, _ host: String, _ port: Int, peerPort: Int?, controlPort: Int? = nil, zone: String? = nil
         )
             -> String
         {
             let sharedHostFields = zone.map { "\n      \"zone\": \"\($0)\", \"http_threads\": 0," } ?? ""
-            let controlListen = control.map { "\n      \"control_listen\": \"\(host):\($0)\"," } ?? ""
-            let peerListen = peer.map { "\n      \"peer_listen\": \"\(host):\($0)\"," } ?? ""
-            let nameField = peer == nil ? "" : "\n      \"name\": \"\(name)\","
+            let controlListen = controlPort.map { "\n      \"control_listen\": \"\(host):\($0)\"," } ?? ""
+            let peerListen = peerPort.map { "\n      \"peer_listen\": \"\(host):\($0)\"," } ?? ""
+            let nameField = peerPort == nil ? "" : "\n      \"name\": \"\(name)\","
             return """
                 {\(nameField)
                       "listen": "\(host):\(port)",\(peerListen)\(controlListen)\(sharedHostFields)
@@ -158,15 +158,16 @@ struct MakeConfiguration: AsyncParsableCommand {
         }
         let nodeEntries = (0..<nodeCount).map { index in
             let (host, number) = (index / nodesPerHost, (hosts.isEmpty ? index : index % nodesPerHost) + 1)
-            return processJSON(
-                "worker\(index + 1)", hosts.isEmpty ? "127.0.0.1" : hosts[host], 8000 + number, peer: 9000 + number,
-                control: embeddedController ? 8000 + 100 * (number - 1) : nil,
+            return processEntryJSON(
+                "worker\(index + 1)", hosts.isEmpty ? "127.0.0.1" : hosts[host], 8000 + number, peerPort: 9000 + number,
+                controlPort: embeddedController ? 8000 + 100 * (number - 1) : nil,
                 zone: nodesPerHost > 1 ? "host\(host + 1)" : nil)
         }
         let controller =
             embeddedController
             ? "{ \"embedded\": true }"
-            : processJSON("controller", hosts.first ?? "127.0.0.1", 8000, peer: nil).replacing("\n  ", with: "\n")
+            : processEntryJSON("controller", hosts.first ?? "127.0.0.1", 8000, peerPort: nil).replacing(
+                "\n  ", with: "\n")
         let security = hosts.isEmpty ? "" : ", \"security_folder\": \"\(securityDir)\""
         let volatile = isVolatile ? ", \"allow_volatile_storage\": true" : ""
         let isolation = nodesPerHost > 1 ? ", \"isolate_zones\": true" : ""

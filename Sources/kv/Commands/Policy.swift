@@ -37,7 +37,7 @@ struct Policy: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let client: CommandClient = target.controller()
+        let client: CommandClient = target.controllerClient()
         let response: ServerResponse = try await client.request(.get, "/policy")
         guard requestsChange else { return try show(response, client) }
         let current: PolicyDocument = try client.decode(PolicyDocument.self, from: response)
@@ -86,8 +86,8 @@ struct Policy: AsyncParsableCommand {
     }
 
     static func explain(_ plan: PolicyPlanDocument, _ policy: ReplicationPolicy) -> [String] {
-        let (replicaCount, toleratedFailures): (Int, Int) = (plan.redundancy.copies, plan.redundancy.nodeFailures)
-        let (toleratedDiskLosses, toleratedReadFailures): (Int, Int) = (
+        let (replicaCount, toleratedNodeFailures): (Int, Int) = (plan.redundancy.copies, plan.redundancy.nodeFailures)
+        let (toleratedDiskLosses, nodeFailuresReadsSurvive): (Int, Int) = (
             policy.writeQuorum(of: replicaCount) - 1, replicaCount - policy.readQuorum(of: replicaCount)
         )
         let moves: [String?] = [
@@ -97,8 +97,8 @@ struct Policy: AsyncParsableCommand {
         let change: String = moves.compactMap { $0 }.joined(separator: " and ")
         return [
             "reads and writes will survive \(plan.redundancy.failuresText)",
-            toleratedReadFailures > toleratedFailures
-                ? "reads will survive \(counted(toleratedReadFailures, "node failure")) wherever the leader is spared"
+            nodeFailuresReadsSurvive > toleratedNodeFailures
+                ? "reads will survive \(counted(nodeFailuresReadsSurvive, "node failure")) wherever the leader is spared"
                 : nil,
             toleratedDiskLosses > 0
                 ? "acknowledged writes will survive the loss of \(counted(toleratedDiskLosses, "disk"))"

@@ -19,7 +19,8 @@ struct Put: AsyncParsableCommand {
 
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
-    @OptionGroup var records: InternalRecordOptions
+    /// `--internal` (`treatsAsOrdinaryKeys`), which skips the checks that protect the records of Redis databases.
+    @OptionGroup var internalRecords: InternalRecordOptions
 
     @Option(help: .duration("The time to live, after which the key expires."))
     var ttl: DurationArgument<Seconds>?
@@ -56,8 +57,8 @@ struct Put: AsyncParsableCommand {
         if let ifVersion { headers.append(("if-match", "\"\(ifVersion)\"")) }
         let path = try target.pathForKey(key, [("ttl", ttl.map { String($0.seconds) }), ("node", node)])
         var body = try value.map { try ValueSource($0).bytes() } ?? ValueSource.readOmittedValue()
-        if !records.isRaw {
-            try await RedisWriteGuard(reader: reader).checkWrite(key, value: body, replaces: !ifAbsent)
+        if !internalRecords.treatsAsOrdinaryKeys {
+            try await RedisWriteGuard(reader: reader).checkWrite(key, value: body, mayDiscardValue: !ifAbsent)
         }
         if keepTTL {
             body = Array(#"{"keep_ttl":true,"encoding":"base64","value":"\#(Data(body).base64EncodedString())"}"#.utf8)

@@ -55,7 +55,7 @@ struct Recover: AsyncParsableCommand {
         var target = target
         // The server waits for unresponsive nodes, so this request needs a longer timeout.
         if target.timeoutMilliseconds < 30_000 { target.requestedTimeout = DurationArgument(seconds: 30) }
-        let client = target.controller()
+        let client = target.controllerClient()
         let parameters: [(String, String?)] =
             [("accept_loss", acceptLoss ? "true" : nil), ("plan", plan)]
             + (nodeLists + [("stopped", stopped)]).map { ($0, $1.isEmpty ? nil : $1.joined(separator: ",")) }
@@ -100,7 +100,7 @@ struct Recover: AsyncParsableCommand {
 
     private static func numberText(_ number: UInt64?) -> String { number.map { String($0) } ?? "-" }
 
-    private func advice(_ document: RecoveryDocument) -> PlanAdvice {
+    private func planAdvice(_ document: RecoveryDocument) -> PlanAdvice {
         var request = RecoveryRequest(restored: restored)
         (request.included, request.excluded) = (include, exclude)
         return PlanAdvice(document, request)
@@ -111,12 +111,12 @@ struct Recover: AsyncParsableCommand {
             "cluster \(Terminal.printable(document.cluster)) was recovered: resyncing "
             + "\(counted(document.partitions, "partition")); run `kv status --wait 60` to wait until it is healthy"
         let steps: [String] = document.advice?.flatMap { $0.lines(for: target) } ?? []
-        return advice(document).lossDescriptions + [summary] + (steps.isEmpty ? [] : ["what to do next:"] + steps)
+        return planAdvice(document).lossDescriptions + [summary] + (steps.isEmpty ? [] : ["what to do next:"] + steps)
     }
 
     private func planLines(_ document: RecoveryDocument) -> [String] {
         guard document.needed || !document.incomplete.isEmpty else { return ["no recovery is needed"] }
-        var lines: [String] = advice(document).lossDescriptions
+        var lines: [String] = planAdvice(document).lossDescriptions
         if lines.isEmpty {
             lines.append("no acknowledged writes are missing from any of the \(document.partitions) partitions")
         }
@@ -154,10 +154,10 @@ struct Recover: AsyncParsableCommand {
                     + (isControllerRecovery ? "" : "; afterwards it can return only as a new, empty member"),
             ]
         }
-        if let remark = advice(document).noteOnUnnamedNodes { lines.append(remark) }
+        if let remark = planAdvice(document).noteOnNodesListedByID { lines.append(remark) }
         return lines + [
             "after recovery, only releases that support cluster level \(document.level) can run in this cluster",
-            "to apply this plan: \(target.addingURL(advice(document).applyCommand))",
+            "to apply this plan: \(target.addingURL(planAdvice(document).applyCommand))",
         ]
     }
 }

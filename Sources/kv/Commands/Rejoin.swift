@@ -52,9 +52,9 @@ struct Rejoin: AsyncParsableCommand {
     func run() async throws {
         let directory = RejoiningDirectory(path: DataDirectory.canonicalPath(of: dataDir))
         try directory.requireUsable()
-        if asNew, try directory.hasData() { try await requireNonMember(directory) }
+        if asNew, try directory.hasData() { try await checkCanMoveDataAside(directory) }
         let isNewDirectory: Bool = !FileManager.default.fileExists(atPath: directory.path)
-        if let movedDataPath = try directory.markAsMember(peers: addresses, movingDataAside: asNew) {
+        if let movedDataPath = try directory.markAsPartOfCluster(peers: addresses, movingDataAside: asNew) {
             Output.note("moved the data of \(name) to \(movedDataPath); delete it once nothing is missing")
         }
         if isNewDirectory {
@@ -65,7 +65,7 @@ struct Rejoin: AsyncParsableCommand {
 
     /// Throws unless the data may be moved aside: the data must belong to `name`, and the cluster must have dropped
     /// that node. This protects against a command that is mistyped, or is pasted again after the node has rejoined.
-    private func requireNonMember(_ directory: RejoiningDirectory) async throws {
+    private func checkCanMoveDataAside(_ directory: RejoiningDirectory) async throws {
         if name == "controller" {
             guard try directory.hasJournal() else { return }
             throw CommandFailure(

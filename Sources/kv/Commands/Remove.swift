@@ -17,9 +17,9 @@ struct Remove: AsyncParsableCommand {
     @Argument(help: "The node's name.") var name: String
 
     func run() async throws {
-        let client = target.controller()
+        let client = target.controllerClient()
         let path = "/nodes/\(name.percentEncoded)"
-        let nodeExists = try await client.server().send(.get, path).status != 404
+        let nodeExists = try await client.currentEndpoint().send(.get, path).status != 404
         _ = try await client.request(.delete, path)
         guard nodeExists else { return Output.note("the invitation for \(name) was withdrawn") }
         Output.note("\(name) will be removed once its replicas have moved; run `kv moves` to see the progress")

@@ -34,7 +34,7 @@ extension Security {
                     only then run `kv security init --renew`
                     """)
             }
-            try directory.removeOldCAs(members: try directory.processes(of: cluster).map(\.name))
+            try directory.removeOldCAs(processNames: try directory.processes(of: cluster).map(\.name))
             Output.note(
                 "\(directory.path)/ca.crt contains only the new CA. Copy this file to every machine and every client")
         }

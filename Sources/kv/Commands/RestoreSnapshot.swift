@@ -76,7 +76,9 @@ struct RestoreSnapshot: AsyncParsableCommand {
         let temporaryDirectory: String = tempDir ?? TargetOptions.environmentVariable("TMPDIR") ?? "/tmp"
         let cluster = try await RestoreTarget(target, temporaryDirectory: temporaryDirectory)
         let source = try RestoreSource(input, temporaryDirectory: temporaryDirectory)
-        let selection = try partitions.map { try PartitionSelection($0, of: cluster.backupSupport?.partitions) }
+        let selection = try partitions.map {
+            try PartitionSelection($0, partitionCount: cluster.backupSupport?.partitions)
+        }
         // Without `--tokens`, a restore that is limited by `--prefix` or `--partitions` acts like `--no-tokens`,
         // because restoring some keys should not change who has access.
         let tokenPlan = try await SnapshotTokens(target).plan(
@@ -85,7 +87,7 @@ struct RestoreSnapshot: AsyncParsableCommand {
             source, into: cluster, mode: replace ? .replace : overwrite ? .overwrite : .keep,
             prefix: try effectivePrefix(of: source.head), partitions: selection, tokens: tokenPlan)
         guard dryRun || replace && !yes else {
-            return try await restore.run(above: above.flatMap { KVProtocols.Version($0) }?.ballot.counter)
+            return try await restore.run(aboveCounter: above.flatMap { KVProtocols.Version($0) }?.ballot.counter)
         }
         let failure: CommandFailure? = try await restore.preview()
         if dryRun { Output.note("dry run: nothing was changed") }

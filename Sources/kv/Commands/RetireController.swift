@@ -22,10 +22,12 @@ struct RetireController: AsyncParsableCommand {
             throw ValidationError(
                 "--config, --listen and --data-dir do not apply; select the cluster with --url or KV_URL")
         }
-        let client = target.controller()
+        let client = target.controllerClient()
         _ = try await client.request(.post, "/controller/retire")
         let controllerNode: String = try await Retry(for: .seconds(60)).run(
-            explanation: { "\($0); keep the retired controller running, check `kv status` and run this command again" },
+            timeoutMessage: {
+                "\($0); keep the retired controller running, check `kv status` and run this command again"
+            },
             {
                 guard let controllerNode = try await client.fetchDocument("/health", as: HealthDocument.self).active
                 else {

@@ -21,7 +21,8 @@ struct RunSession: AsyncParsableCommand {
             """)
 
     @OptionGroup var target: TargetOptions
-    @OptionGroup var records: InternalRecordOptions
+    /// `--internal` (`treatsAsOrdinaryKeys`), which skips the checks that protect the records of Redis databases.
+    @OptionGroup var internalRecords: InternalRecordOptions
 
     @Option(help: .duration("The time until the keys expire after a crash, from 1s to 24h."))
     var ttl = DurationArgument<Seconds>(seconds: 10)
@@ -64,7 +65,7 @@ struct RunSession: AsyncParsableCommand {
     private func openSession() async throws -> StoreSession {
         let reader = KeyReader(target)
         let pairs = try pairs()
-        for (key, value) in pairs where !records.isRaw {
+        for (key, value) in pairs where !internalRecords.treatsAsOrdinaryKeys {
             try await RedisWriteGuard(reader: reader).checkWrite(key, value: value)
         }
         let session = try StoreSession(try await reader.client.makeStoreClient(), ttl: ttlDuration)

@@ -48,6 +48,7 @@ struct Security: AsyncParsableCommand {
             abstract: "Create the CA, process certificates and admin token if they are missing.",
             discussion: "Requires openssl. Certificates that expire within 30 days are renewed.")
 
+        /// The options that locate the directory with the certificates and tokens.
         @OptionGroup var place: DirectoryOptions
         @Flag(help: "Renew all process certificates, for example after host names change.") var renew = false
 
@@ -172,24 +173,24 @@ extension SecurityDirectory {
     /// Returns the processes that need a certificate: those in the configuration, and the nodes invited with
     /// `kv invite`.
     func processes(of cluster: ClusterConfiguration) throws -> [Member] {
-        cluster.certificateSubjects + (try invitedMembers()).filter { cluster.node(named: $0.name) == nil }
+        cluster.certificateSubjects + (try invitedNodes()).filter { cluster.node(named: $0.name) == nil }
     }
 }
 
 extension ClusterConfiguration {
     /// The configured processes, each with the host names that its certificate must list.
     fileprivate var certificateSubjects: [SecurityDirectory.Member] {
-        func member(_ name: String, _ addresses: [NetworkAddress?], _ urls: [String?]) -> SecurityDirectory.Member {
+        func subject(_ name: String, _ addresses: [NetworkAddress?], _ urls: [String?]) -> SecurityDirectory.Member {
             let advertisedHosts =
                 addresses.compactMap { $0?.host } + urls.compactMap { $0.flatMap(URL.init(string:))?.host }
             return SecurityDirectory.Member(
                 name: name, hosts: advertisedHosts + ["localhost", "127.0.0.1", "::1"] + hosts)
         }
-        let separateController = controller.map { [member("controller", [$0.advertise], [$0.publicURL])] } ?? []
+        let separateController = controller.map { [subject("controller", [$0.advertise], [$0.publicURL])] } ?? []
         return separateController
             + nodes.map {
                 let addresses = [$0.advertise, $0.control?.advertise] + $0.redis.map(\.advertise)
-                return member($0.name, addresses, [$0.publicURL, $0.control?.publicURL])
+                return subject($0.name, addresses, [$0.publicURL, $0.control?.publicURL])
             }
     }
 }

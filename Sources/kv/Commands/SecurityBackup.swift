@@ -19,7 +19,7 @@ extension Security {
 
         func run() async throws {
             try overwriting.checkCanOverwrite(file, holding: TokenLedger.self)
-            let ledger = try await options.store().backup()
+            let ledger = try await options.store().fetchBackup()
             let encoder = JSONEncoder()
             encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
             let bytes: [UInt8] = try Array(encoder.encode(ledger)) + [UInt8(ascii: "\n")]

@@ -33,10 +33,10 @@ struct Status: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let client = target.controller()
+        let client = target.controllerClient()
         guard let wait else { return try await show(fetchHealth(client), client) }
         let response = try await Retry(for: .milliseconds(wait.milliseconds)).run(
-            explanation: { "\($0) (waited \(wait))" },
+            timeoutMessage: { "\($0) (waited \(wait))" },
             {
                 let response = try await client.request(.get, "/health")
                 let health = try client.decode(HealthDocument.self, from: response)
@@ -55,7 +55,7 @@ struct Status: AsyncParsableCommand {
             // Add advice only for explicit URLs. The error for the default address already explains how to start
             // `kv up`.
             if target.urls != nil {
-                lines += ["what to do:"] + Advice.stepsWithoutResponse.flatMap { $0.lines(for: target) }
+                lines += ["what to do:"] + Advice.stepsWhenNothingResponds.flatMap { $0.lines(for: target) }
             }
             var failure: CommandFailure = error
             failure.message = lines.joined(separator: "\n")
@@ -89,7 +89,7 @@ struct Status: AsyncParsableCommand {
                     + outdatedNodes.joined(separator: ", "))
         }
         let map: MapDocument = try await client.fetchDocument("/map", as: MapDocument.self)
-        return try await ClusterProbe(map: map, target: target, server: try await client.server()).run()
+        return try await ClusterProbe(map: map, target: target, server: try await client.currentEndpoint()).run()
     }
 
     private func print(_ health: HealthDocument, _ nodes: NodesDocument) {
@@ -128,7 +128,7 @@ struct Nodes: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let client = target.controller()
+        let client = target.controllerClient()
         let response = try await client.request(.get, "/nodes")
         if output.output == .json { return response.printJSON() }
         try client.decode(NodesDocument.self, from: response).table.print()
@@ -182,7 +182,7 @@ extension NodesDocument {
             let isDrained = node.state == .draining && node.replicas == 0
             table.add(
                 node.name, isDrained ? "drained" : node.state.rawValue, node.address, node.backendText,
-                node.hasCurrentMetrics ? BenchFormat.thousands(Int64(clamping: node.keys)) : "-",
+                node.hasCurrentMetrics ? BenchFormat.groupedDigits(Int64(clamping: node.keys)) : "-",
                 node.text(ofSize: node.bytesOnDisk), node.text(ofSize: node.bytesReserved),
                 String(node.replicas), String(node.leading),
                 node.lastHeartbeatMsAgo.map { "\(Wording.duration($0)) ago" } ?? "-",

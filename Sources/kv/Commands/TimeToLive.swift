@@ -14,7 +14,8 @@ struct TimeToLive: AsyncParsableCommand {
 
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
-    @OptionGroup var records: InternalRecordOptions
+    /// `--internal` (`treatsAsOrdinaryKeys`), which skips the checks that protect the records of Redis databases.
+    @OptionGroup var internalRecords: InternalRecordOptions
 
     @Flag(help: "Remove the TTL, so that the key does not expire.")
     var remove = false
@@ -42,8 +43,8 @@ struct TimeToLive: AsyncParsableCommand {
     func run() async throws {
         let reader: KeyReader = KeyReader(target, node: node)
         let client: CommandClient = reader.client
-        if !records.isRaw, duration != nil || remove {
-            try await RedisWriteGuard(reader: reader).checkWrite(key, replaces: !remove)
+        if !internalRecords.treatsAsOrdinaryKeys, duration != nil || remove {
+            try await RedisWriteGuard(reader: reader).checkWrite(key, mayDiscardValue: !remove)
         }
         let path = target.pathWithQuery(
             "/ttl/\(key.percentEncoded)", [("timeout", String(target.timeoutMilliseconds)), ("node", node)])

@@ -28,7 +28,8 @@ struct Transact: AsyncParsableCommand {
 
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
-    @OptionGroup var records: InternalRecordOptions
+    /// `--internal` (`treatsAsOrdinaryKeys`), which skips the checks that protect the records of Redis databases.
+    @OptionGroup var internalRecords: InternalRecordOptions
 
     @Option(name: .customLong("if"), help: ArgumentHelp("Require the key to have this value.", valueName: "key=value"))
     var ifValue: [String] = []
@@ -83,7 +84,7 @@ struct Transact: AsyncParsableCommand {
             if let file { try ValueSource(file == "-" ? file : "@" + file).bytes() } else {
                 Array(try JSONEncoder().encode(try document(adding: try filePuts())))
             }
-        if !records.isRaw { try await checkWrites(in: body, RedisWriteGuard(reader: reader)) }
+        if !internalRecords.treatsAsOrdinaryKeys { try await checkWrites(in: body, RedisWriteGuard(reader: reader)) }
         let response = try await client.request(
             .post, target.pathWithQuery("/txn", [("timeout", String(target.timeoutMilliseconds))]),
             headers: [("content-type", "application/json")], body: body)
@@ -101,7 +102,7 @@ struct Transact: AsyncParsableCommand {
         for write in (document.then ?? []) + (document.otherwise ?? []) where write.op != "get" {
             let binary: Data? = write.encoding == nil ? nil : write.value.flatMap { Data(base64Encoded: $0) }
             try await writeGuard.checkWrite(
-                write.key, value: Array(binary ?? Data()), replaces: write.op != "increment")
+                write.key, value: Array(binary ?? Data()), mayDiscardValue: write.op != "increment")
         }
     }
 
@@ -172,6 +173,7 @@ struct Transact: AsyncParsableCommand {
                 + get.map { BatchDocument.Operation(op: "get", key: $0) })
     }
 
+    /// Splits `text` at its first `=` into a key and a value. `option` names the argument in the error message.
     static func splitKeyValue(_ text: String, _ option: String) throws -> (String, String) {
         guard let equals = text.firstIndex(of: "="), equals > text.startIndex else {
             throw ValidationError("\(option) expects a key and a value separated by =, not '\(text)'")

@@ -20,6 +20,7 @@ struct Up: AsyncParsableCommand {
             example to data/worker1.log.
             """)
 
+    /// The options that select the cluster's configuration.
     @OptionGroup var source: ConfigurationOptions
 
     @Flag(help: "Do not restart processes that exit.")

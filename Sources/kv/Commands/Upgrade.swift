@@ -23,7 +23,7 @@ struct Upgrade: AsyncParsableCommand {
         @OptionGroup var output: OutputOptions
 
         func run() async throws {
-            let client = target.controller()
+            let client = target.controllerClient()
             let response = try await client.request(.get, "/upgrade")
             if output.output == .json { return response.printJSON() }
             let upgrade = try client.decode(UpgradeDocument.self, from: response)
@@ -60,7 +60,7 @@ struct Upgrade: AsyncParsableCommand {
         private static let timeoutSeconds = 60
 
         func run() async throws {
-            let client = target.controller()
+            let client = target.controllerClient()
             let nodePath = "/nodes/\(name.percentEncoded)"
             _ = try await client.request(.post, nodePath + "/hand-over")
             try await waitUntil { try await client.fetchDocument(nodePath, as: NodeDocument.self).leading == 0 }
@@ -78,7 +78,8 @@ struct Upgrade: AsyncParsableCommand {
                     // nodes had already taken over.
                     _ = try await client.request(.post, nodePath + "/hand-over")
                     // Any key will do, because a rejected node fails every request.
-                    return try await client.server().send(.get, "/kv/any?node=\(name.percentEncoded)").status >= 500
+                    return try await client.currentEndpoint().send(.get, "/kv/any?node=\(name.percentEncoded)").status
+                        >= 500
                 }
                 // Give the node's clients time to notice the rejection with their next request.
                 try await Task.sleep(for: .seconds(1))
@@ -118,7 +119,7 @@ struct Upgrade: AsyncParsableCommand {
         @OptionGroup var target: TargetOptions
 
         func run() async throws {
-            let client = target.controller()
+            let client = target.controllerClient()
             let response = try await client.request(.post, "/upgrade/finish")
             let level = try client.decode(UpgradeDocument.self, from: response).level
             Output.note("the upgrade is finished: the cluster level is \(level)")

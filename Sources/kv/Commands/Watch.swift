@@ -30,7 +30,7 @@ struct Watch: AsyncParsableCommand {
 
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
-    @OptionGroup var records: InternalRecordOptions
+    @OptionGroup var internalRecords: InternalRecordOptions
 
     @Option(help: "Exit after this many changes.")
     var count: Int?
@@ -71,7 +71,7 @@ struct Watch: AsyncParsableCommand {
             "/watch", [("prefix", prefix), ("key", key), ("node", node), ("heartbeat", seconds.map { String($0) })])
         var state = WatchState(
             remainingChangeCount: count ?? .max, format: output.output ?? .raw,
-            hidesInternalRecords: key == nil && records.hidesInternalRecords(under: prefix))
+            hidesInternalRecords: key == nil && internalRecords.hidesInternalRecords(under: prefix))
         if initial { state.initialKeys = InitialKeys(KeyReader(target, node: node), prefix: prefix, key: key) }
         state.command = exec.map { EventCommand(script: $0) }
         let client = target.client(node: node)
@@ -82,7 +82,7 @@ struct Watch: AsyncParsableCommand {
             let nextAttempt = ContinuousClock.now + Watch.retryDelay
             do {
                 var events = try await client.events(path, after: state.resumePosition, heartbeatSeconds: seconds)
-                while let event = try await client.next(&events) {
+                while let event = try await client.nextEvent(&events) {
                     if try await !state.handle(event) { return }
                 }
                 state.reportInterruption("the server closed the stream")
@@ -101,7 +101,9 @@ private struct WatchState {
     var remainingChangeCount: Int
     let format: OutputFormat
     let hidesInternalRecords: Bool
+    /// Lists the current keys after each reset; `nil` without `--initial`.
     var initialKeys: InitialKeys?
+    /// The command of `--exec`, if any.
     var command: EventCommand?
     private(set) var resumePosition: String?
     private(set) var hasReceivedReset = false
@@ -127,7 +129,7 @@ private struct WatchState {
             try await command?.run(after: nil)
         case "put", "delete", "expire":
             let change: Change? = Change(event)
-            if let change, hides(change) || initialKeys?.covers(change) == true { break }
+            if let change, hides(change) || initialKeys?.alreadyListed(change) == true { break }
             show(event, change)
             if let change { try await command?.run(after: change) }
             remainingChangeCount -= 1

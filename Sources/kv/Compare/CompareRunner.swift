@@ -60,8 +60,8 @@ struct CompareRunner: Sendable {
         }
         for index in backends.indices {
             if backends[index].library != nil {
-                let secrets: Set<String> = try await inspectPlugin(index, in: workspace)
-                rows[index].candidate.options = rows[index].candidate.options.masking(secrets)
+                let secretOptionNames: Set<String> = try await inspectPlugin(index, in: workspace)
+                rows[index].candidate.options = rows[index].candidate.options.masking(secretOptionNames)
                 rows[index].durability = try await checkDurability(index, in: workspace)
             }
             guard rows[index].durability != .notDurable else {
@@ -75,26 +75,26 @@ struct CompareRunner: Sendable {
     }
 
     /// Checks that a plugin can be measured, and returns the names of its secret options.
-    private func inspectPlugin(_ index: Int, in workspace: String) async throws -> Set<String> {
-        let outcome = try await runChild(.inspect, index, in: workspace) { _ in }
+    private func inspectPlugin(_ backendIndex: Int, in workspace: String) async throws -> Set<String> {
+        let outcome = try await runChild(.inspect, backendIndex, in: workspace) { _ in }
         guard outcome.termination != .signal(SIGALRM) else {
             throw CommandFailure(
                 .error,
-                "cannot measure \(backends[index].name): it did not open a new store and write to it within "
+                "cannot measure \(backends[backendIndex].name): it did not open a new store and write to it within "
                     + "\(CompareWorker.inspectionTimeoutSeconds) s; check its options, and any server that it uses")
         }
         switch outcome.result {
-        case .inspected(let secrets): return secrets
-        case .failed: throw failure(index, outcome)
+        case .inspected(let secretOptionNames): return secretOptionNames
+        case .failed: throw failure(backendIndex, outcome)
         // The plugin has crashed, so treat all its options as secret. The durability check, which runs next, reports
         // the crash without aborting the comparison.
-        default: return Set(try backends[index].candidate.options.keys)
+        default: return Set(try backends[backendIndex].candidate.options.keys)
         }
     }
 
-    private func checkDurability(_ index: Int, in workspace: String) async throws -> CompareDurability {
-        progress.note("checking that \(backends[index].name) is durable")
-        let outcome = try await runChild(.checkDurability, index, in: workspace) { _ in }
+    private func checkDurability(_ backendIndex: Int, in workspace: String) async throws -> CompareDurability {
+        progress.note("checking that \(backends[backendIndex].name) is durable")
+        let outcome = try await runChild(.checkDurability, backendIndex, in: workspace) { _ in }
         if outcome.termination == .signal(SIGALRM) {
             return .notChecked("it timed out after \(DurabilityCheck.timeoutSeconds) s")
         }
@@ -135,20 +135,22 @@ struct CompareRunner: Sendable {
         return rows
     }
 
-    private func failure(_ index: Int, _ outcome: ChildOutcome) -> CommandFailure {
-        CommandFailure(.error, "cannot measure \(backends[index].name): \(outcome.failureReason)")
+    private func failure(_ backendIndex: Int, _ outcome: ChildOutcome) -> CommandFailure {
+        CommandFailure(.error, "cannot measure \(backends[backendIndex].name): \(outcome.failureReason)")
     }
 
     private func runChild(
-        _ work: CompareWorker.Work, _ index: Int, in workspace: String, onProgress: @escaping @Sendable (Double) -> Void
+        _ work: CompareWorker.Work, _ backendIndex: Int, in workspace: String,
+        onProgress: @escaping @Sendable (Double) -> Void
     ) async throws -> ChildOutcome {
         try Task.checkCancellation()
         onProgress(0)
         // Only measurements run in the backend's own directory. The durability check creates subdirectories, which a
         // crash would otherwise leave in the directory of the measured store.
-        let directory = if case .measure = work { "\(workspace)/\(index)" } else { workspace }
+        let directory = if case .measure = work { "\(workspace)/\(backendIndex)" } else { workspace }
         let job = CompareWorker.Job(
-            backend: backends[index], work: work, plan: plan, dataFile: "\(workspace)/data", directory: directory)
+            backend: backends[backendIndex], work: work, plan: plan, dataFile: "\(workspace)/data", directory: directory
+        )
         let childOutput = ChildOutput()
         // `/proc/self/exe` still names the running binary after an upgrade has replaced its file.
         let child = try ChildProcess(executable: "/proc/self/exe", arguments: CompareWorker.arguments(for: job)) {

@@ -24,9 +24,13 @@ enum CompareWorker {
     }
 
     enum Message: Codable {
+        /// The completed part of the step, from 0 to 1.
         case progress(Double)
+        /// The result of `Work.measure`.
         case finished(CompareMetrics)
+        /// The result of `Work.checkDurability`.
         case checked(CompareDurability)
+        /// The result of `Work.inspect`: the names of the plugin's secret options.
         case inspected(secrets: Set<String>)
         case failed(String)
     }

@@ -36,9 +36,9 @@ struct InvitationFile: Codable {
 extension JoinDocument {
     /// Returns the cluster ID and the invitation ID, which together identify the invitation.
     func ticket() throws(CommandFailure) -> JoinTicket {
-        guard let cluster = UInt64(clusterID), let invitation = invitation.flatMap({ UInt64($0) }) else {
+        guard let numericClusterID = UInt64(clusterID), let invitation = invitation.flatMap({ UInt64($0) }) else {
             throw CommandFailure(.error, "the invitation is incomplete; create a new one with `kv invite`")
         }
-        return JoinTicket(cluster: cluster, invitation: invitation)
+        return JoinTicket(cluster: numericClusterID, invitation: invitation)
     }
 }

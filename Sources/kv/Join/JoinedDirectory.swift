@@ -89,7 +89,7 @@ struct JoinedDirectory {
             try target.files.write(files.read(name), to: name)
         }
         var configuration = try target.configuration()
-        configuration.set(node: "backend", "type", to: backend)
+        configuration.set(nodeField: "backend", "type", to: backend)
         configuration.set(backendOptions: options)
         try target.save(configuration)
         try target.files.write(files.read(Enrollment.fileName), to: Enrollment.fileName)

@@ -26,13 +26,17 @@ struct ListenAddresses {
     }
 
     /// Returns a free address on `host`. Uses `preferredPort` if it is free, except on loopback. Otherwise picks a
-    /// random port from the `fallbackPortCount` ports that start at `fallback`, so that nodes that start together
-    /// rarely collide.
-    func freeAddress(on host: String, preferring preferredPort: Int, fallback: Int) async throws -> NetworkAddress {
+    /// random port from the `fallbackPortCount` ports that start at `firstFallbackPort`, so that nodes that start
+    /// together rarely collide.
+    func freeAddress(on host: String, preferring preferredPort: Int, firstFallbackPort: Int) async throws
+        -> NetworkAddress
+    {
         // Skip the preferred port on loopback, where other joining nodes and other clusters share the machine.
         let isLoopback = Self.address(host: host, port: preferredPort)?.isLoopback == true
         var problem = "it is not a valid host"
-        for port in (isLoopback ? [] : [preferredPort]) + (fallback..<fallback + Self.fallbackPortCount).shuffled() {
+        for port in (isLoopback ? [] : [preferredPort])
+            + (firstFallbackPort..<firstFallbackPort + Self.fallbackPortCount).shuffled()
+        {
             guard let address = Self.address(host: host, port: port) else { break }
             guard let reason = await self.unavailabilityReason(listen: address, advertise: address) else {
                 return address

@@ -26,7 +26,7 @@ struct NodeJoin {
     func run() async throws -> ClusterConfiguration {
         if let enrollment = try Enrollment.read(in: directory.path) {
             if let file = try differentInvitation(replacing: enrollment.ticket) {
-                return try await rejoinAsNewMember(file)
+                return try await rejoinAsNewNode(file)
             }
             return try await configurationForRestart(enrollment.ticket)
         }
@@ -34,11 +34,11 @@ struct NodeJoin {
         guard let urls else { return try await acceptInvitation(InvitationFile.read(source)) }
         guard !source.contains("https://") else { throw Self.invitationRequiredError }
         guard let name = overrides.node else { throw CommandFailure(.error, "--join URL requires --name") }
-        let (client, target) = (Self.client(urls), "/join?name=\(name.percentEncoded)")
-        var invitation = InvitationFile(cluster: try await Self.fetchJoinDocument(client, target))
+        let (client, requestPath) = (Self.client(urls), "/join?name=\(name.percentEncoded)")
+        var invitation = InvitationFile(cluster: try await Self.fetchJoinDocument(client, requestPath))
         let (configuration, cluster) = try await makeConfiguration(invitation)
         try directory.create()
-        invitation.cluster = try client.decode(JoinDocument.self, from: try await client.request(.post, target))
+        invitation.cluster = try client.decode(JoinDocument.self, from: try await client.request(.post, requestPath))
         try directory.enroll(invitation, configuration)
         return cluster
     }
@@ -67,14 +67,14 @@ struct NodeJoin {
     /// Rejoins the cluster as a new node, with the saved settings. The old data is moved aside only after the
     /// controller has confirmed the new invitation. That confirmation means that the cluster has agreed to discard the
     /// data.
-    private func rejoinAsNewMember(_ file: InvitationFile) async throws -> ClusterConfiguration {
+    private func rejoinAsNewNode(_ file: InvitationFile) async throws -> ClusterConfiguration {
         let rejoiningDirectory = RejoiningDirectory(path: directory.path)
         try rejoiningDirectory.requireUsable()
         let invitation: InvitationFile = try await confirmInvitation(file)
         var configuration = try directory.configuration()
         let cluster = try applyFlags(to: &configuration)
         try Self.checkBackend(of: configuration)
-        if let movedDataPath = try rejoiningDirectory.markAsMember(
+        if let movedDataPath = try rejoiningDirectory.markAsPartOfCluster(
             peers: invitation.cluster.controllers, movingDataAside: true)
         {
             Output.note("moved the node's data to \(movedDataPath); delete it once nothing is missing")
@@ -130,8 +130,9 @@ struct NodeJoin {
         return cluster
     }
 
+    /// Applies the command line's settings to `configuration`, and returns the parsed result.
     private func applyFlags(to configuration: inout JoinConfiguration) throws -> ClusterConfiguration {
-        configuration.set(node: "weight", to: weight)
+        configuration.set(nodeField: "weight", to: weight)
         // Keep the saved backend options if the command line only repeats the saved plugin library or backend type.
         let savedLibraryOption: [String: OptionValue] =
             configuration.backendLibrary.map { [BackendFactory.libraryOption: .string($0)] } ?? [:]
@@ -149,13 +150,15 @@ struct NodeJoin {
             isLocal: { _ in true })
     }
 
+    /// Builds and checks a new node's configuration. Returns it in two forms: the one to save in the data directory,
+    /// and the parsed one to start the node with.
     private func makeConfiguration(_ invitation: InvitationFile) async throws -> (
         JoinConfiguration, ClusterConfiguration
     ) {
         let joinDocument = invitation.cluster
         var configuration = try Self.template(joinDocument)
         guard configuration.isSecured == (invitation.credentials != nil) else { throw Self.invitationRequiredError }
-        configuration.set(node: "name", to: joinDocument.name)
+        configuration.set(nodeField: "name", to: joinDocument.name)
         let addresses = ListenAddresses(reservedAddresses: Set(joinDocument.addresses))
         let listen = overrides[.nodeListen].flatMap { NetworkAddress($0) }
         var host = invitation.host ?? overrides[.nodeAdvertise].flatMap { NetworkAddress($0)?.host }
@@ -168,19 +171,20 @@ struct NodeJoin {
             ("", .nodeListen, 8001, 8400), ("peer_", .nodePeerListen, 9001, 9400),
             ("control_", .nodeControlListen, 8000, 7400),
         ]
-        for (prefix, setting, port, fallback) in ports {
+        for (fieldPrefix, setting, preferredPort, firstFallbackPort) in ports {
             var address = overrides[setting].flatMap { NetworkAddress($0) }
             if address == nil, setting != .nodeControlListen || !joinDocument.controllers.isEmpty {
                 address = try await addresses.freeAddress(
-                    on: listen?.host ?? host, preferring: port, fallback: fallback)
+                    on: listen?.host ?? host, preferring: preferredPort, firstFallbackPort: firstFallbackPort)
             }
             guard let address else { continue }
-            configuration.set(node: prefix + "listen", to: address.description)
+            configuration.set(nodeField: fieldPrefix + "listen", to: address.description)
             // Advertise `host` if the listen address is a wildcard. Also advertise it if the invitation names a host
             // and the node listens on a different one, because the certificate is valid only for the invitation's host.
             guard address.isWildcard || invitation.host != nil && address.host != host else { continue }
             configuration.set(
-                node: prefix + "advertise", to: ListenAddresses.address(host: host, port: address.port)?.description)
+                nodeField: fieldPrefix + "advertise",
+                to: ListenAddresses.address(host: host, port: address.port)?.description)
         }
         if let redis = overrides[.nodeRedisListen].flatMap({ NetworkAddress($0) }),
             redis.isWildcard || invitation.host != nil && redis.host != host,
@@ -190,7 +194,7 @@ struct NodeJoin {
         }
         let backend = Self.defaultBackend(
             clusterBackend: configuration.backendType, options: Array(backendOptions.keys))
-        configuration.set(node: "backend", "type", to: backend)
+        configuration.set(nodeField: "backend", "type", to: backend)
         configuration = directory.relocated(configuration)
         let cluster = try applyFlags(to: &configuration)
         try Self.checkBackend(of: configuration)
@@ -201,13 +205,13 @@ struct NodeJoin {
     /// Returns the backend type to use without `--backend`. Prefers the cluster's type, if that is not a plugin, is
     /// installed on this machine and accepts the given options.
     static func defaultBackend(
-        clusterBackend: String?, options: [String], in list: [BackendFactory] = BackendRegistry.standard
+        clusterBackend: String?, options: [String], in factories: [BackendFactory] = BackendRegistry.standard
     ) -> String {
         // Earlier releases defaulted to sqlite, so existing command lines may pass sqlite's options without
         // `--backend`.
         let candidates = [clusterBackend, BackendRegistry.defaultType, "sqlite"]
-            .compactMap { type in list.first { $0.type == type } }
-            .filter { !$0.loadsLibrary && BackendRegistry.isInstalled(type: $0.type, in: list) }
+            .compactMap { type in factories.first { $0.type == type } }
+            .filter { !$0.loadsLibrary && BackendRegistry.isInstalled(type: $0.type, in: factories) }
         let chosen = candidates.first { options.allSatisfy($0.options.contains) } ?? candidates.first
         return chosen?.type ?? BackendRegistry.defaultType
     }
@@ -240,10 +244,10 @@ struct NodeJoin {
         return client(addresses.map { "https://\($0)" }, Access(tlsSettings: tls, token: nil))
     }
 
-    private static func fetchJoinDocument(_ client: CommandClient, _ target: String) async throws -> JoinDocument {
+    private static func fetchJoinDocument(_ client: CommandClient, _ requestPath: String) async throws -> JoinDocument {
         do {
             return try await Retry(for: retryTimeout).run(
-                explanation: { $0 }, { try await client.fetchDocument(target, as: JoinDocument.self) })
+                timeoutMessage: { $0 }, { try await client.fetchDocument(requestPath, as: JoinDocument.self) })
         } catch let failure as CommandFailure {
             // The invitation supplies the CA, so replace the usual advice to set KV_CA.
             let cause = failure.message.replacing(

@@ -38,7 +38,7 @@ struct RejoiningDirectory {
     /// Marks the directory as part of an existing cluster by saving the peers' addresses, and optionally moves its data
     /// aside. The addresses are saved first, so that an interruption cannot leave an empty, unmarked directory.
     /// - Returns: the path to which the data was moved, if any.
-    func markAsMember(peers: [String], movingDataAside: Bool) throws -> String? {
+    func markAsPartOfCluster(peers: [String], movingDataAside: Bool) throws -> String? {
         // Create files as the owner of the nearest existing directory, because root may be preparing the directory for
         // a service account.
         var nearestExistingDirectory = URL(fileURLWithPath: path)

@@ -14,12 +14,13 @@ protocol TokenStore {
     /// Revokes the tokens with this name.
     /// - Parameter id: if not `nil`, only the token with this ID is revoked.
     func revoke(_ name: String, id: String?) async throws
-    func backup() async throws -> TokenLedger
+    func fetchBackup() async throws -> TokenLedger
     /// Merges a backup into the tokens, and returns the number of valid tokens afterwards.
     func restore(_ backup: TokenLedger) async throws -> Int
 }
 
 struct TokenOptions: ParsableArguments {
+    /// The options that locate the configuration file and, through it, the security directory.
     @OptionGroup var place: Security.DirectoryOptions
     @OptionGroup var target: TargetOptions
 
@@ -39,7 +40,7 @@ struct ClusterTokens: TokenStore {
 
     init(_ target: TargetOptions) {
         self.target = target
-        client = target.controller()
+        client = target.controllerClient()
     }
 
     func list() async throws -> [TokensDocument.Token] {
@@ -52,7 +53,7 @@ struct ClusterTokens: TokenStore {
 
     func revoke(_ name: String, id: String?) async throws { try await changeTokens(.delete, name, [("id", id)]) }
 
-    func backup() async throws -> TokenLedger {
+    func fetchBackup() async throws -> TokenLedger {
         try await waitUntilTokensAreCollected()
         return try await client.fetchDocument("/tokens/backup", as: TokenLedger.self)
     }
@@ -81,7 +82,7 @@ struct ClusterTokens: TokenStore {
     /// a few heartbeats.
     private func waitUntilTokensAreCollected() async throws {
         _ = try await Retry(for: .milliseconds(target.timeoutMilliseconds)).run(
-            explanation: { $0 }, { try await list() })
+            timeoutMessage: { $0 }, { try await list() })
     }
 
     /// Waits, up to the timeout, for all processes to apply the change, so that a script can rely on it.
@@ -143,7 +144,7 @@ private struct LocalTokens: TokenStore {
         return ledger
     }
 
-    func backup() throws -> TokenLedger {
+    func fetchBackup() throws -> TokenLedger {
         let file = try TokenFile(path: path)
         if let ledger = receivedLedger(with: file) { return ledger }
         Output.note("warning: only the tokens in \(path) are known on this machine; use --url to save the cluster's")

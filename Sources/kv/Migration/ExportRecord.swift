@@ -14,6 +14,7 @@ struct ExportRecord {
     private var key: [UInt8]?
     private var value: [UInt8]?
     private var encoding: String?
+    /// The expiry time in milliseconds since 1970; 0 if the entry has none.
     private var expiresAt: UInt64 = 0
     private var hasConsulFlags = false
     private var hasEtcdLease = false

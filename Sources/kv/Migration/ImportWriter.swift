@@ -28,7 +28,9 @@ struct ImportWriter: Sendable {
 
     private enum AttemptResult {
         case done
+        /// A condition failed, so nothing was written.
         case conflict
+        /// The request was rejected as invalid, with this message.
         case rejected(String)
     }
 
@@ -80,7 +82,7 @@ struct ImportWriter: Sendable {
         var conflicts = 0
         while conflicts < 3 || (writes.count == 1 && ContinuousClock.now < deadline) {
             guard let key = writes.first?.entry.key else { return }
-            let result: AttemptResult = try await purpose.run(at: key, Retry(for: deadline - .now)) {
+            let result: AttemptResult = try await purpose.runWithRetries(key: key, Retry(for: deadline - .now)) {
                 defer { needsRead = true }
                 return try await attempt(&writes, needsRead: needsRead, &outcome)
             }

@@ -14,6 +14,7 @@ struct Importer {
     private let writer: ImportWriter
     private let report: ImportReport
     private var buffer = SlotBuffer()
+    /// The position in the round-robin order of `flushNextSlot`. It is not a slot number.
     private var flushIndex = 0
     /// The size of the request in flight for each slot. A slot has at most one request in flight, so that entries with
     /// the same key are written in order.
@@ -57,7 +58,7 @@ struct Importer {
             }
             let slot = Int(Slot(of: entry.key).rawValue)
             let isLarge = entry.size > SlotBuffer.maximumEntrySize
-            if isLarge || buffer.isFull(slot) { try await send(buffer.take(slot), slot, &requests) }
+            if isLarge || buffer.hasFullBatch(slot) { try await send(buffer.take(slot), slot, &requests) }
             if isLarge { try await send([entry], slot, &requests) } else { buffer.add(entry, to: slot) }
             while buffer.isFull { try await flushNextSlot(&requests) }
         }

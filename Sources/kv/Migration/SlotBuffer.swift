@@ -19,6 +19,7 @@ struct SlotBuffer {
     private static let blockSize = 256
 
     private var storage: [UInt8] = []
+    /// For each block, the index of the next block in its chain.
     private var nextBlocks: [Int] = []
     private var freeBlocks: [Int] = []
     private var chains = [Chain](repeating: Chain(), count: Slot.count)
@@ -29,7 +30,7 @@ struct SlotBuffer {
 
     /// Whether the slot has enough entries to be sent as one transaction. The thresholds keep the entries within a
     /// transaction's limits of 128 keys and 1 MiB.
-    func isFull(_ slot: Int) -> Bool { chains[slot].entryCount >= 128 || chains[slot].byteCount >= 128 << 10 }
+    func hasFullBatch(_ slot: Int) -> Bool { chains[slot].entryCount >= 128 || chains[slot].byteCount >= 128 << 10 }
 
     mutating func add(_ entry: ImportEntry, to slot: Int) {
         let header: Header = (entry.expiresAt, UInt16(entry.key.bytes.count), UInt16(entry.value.count))

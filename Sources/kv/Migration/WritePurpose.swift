@@ -27,10 +27,12 @@ enum WritePurpose {
     /// Runs `attempt`, and repeats it after transient failures.
     /// - Parameter key: the key to mention in a failure message.
     /// - Throws: the last failure, with the message and exit code that suit an import or a restore.
-    func run<Response>(at key: Key, _ retry: Retry, _ attempt: () async throws -> Response) async throws -> Response {
-        if self == .restoring { return try await restore(key, retry, attempt) }
+    func runWithRetries<Response>(key: Key, _ retry: Retry, _ attempt: () async throws -> Response) async throws
+        -> Response
+    {
+        if self == .restoring { return try await runForRestore(key, retry, attempt) }
         do {
-            return try await retry.run(explanation: { $0 }, attempt)
+            return try await retry.run(timeoutMessage: { $0 }, attempt)
         } catch let failure as CommandFailure {
             throw CommandFailure(
                 .error,
@@ -39,7 +41,8 @@ enum WritePurpose {
         }
     }
 
-    private func restore<Response>(_ key: Key, _ retry: Retry, _ attempt: () async throws -> Response) async throws
+    private func runForRestore<Response>(_ key: Key, _ retry: Retry, _ attempt: () async throws -> Response)
+        async throws
         -> Response
     {
         let name: String = ImportReport.quoted(key.bytes)

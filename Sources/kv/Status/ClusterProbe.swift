@@ -36,9 +36,9 @@ struct ClusterProbe: Sendable {
     private func probe(_ node: MapDocument.Node, bytes: Int) async throws -> ProbeReport.Row {
         var endpoint: Endpoint = server.sibling(
             at: node.publicURL ?? "\(server.usesTLS ? "https" : "http")://\(node.address)"
-        ).limitingTimeout(to: target.clientTimeout)
+        ).replacingTimeout(with: target.clientTimeout)
         endpoint.clusterID = map.clusterID
-        let path: String = "/kv/\(key(for: node.name).percentEncoded)?timeout=\(target.timeoutMilliseconds)"
+        let path: String = "/kv/\(randomProbeKey(for: node.name).percentEncoded)?timeout=\(target.timeoutMilliseconds)"
         let value: [UInt8] = Self.randomBytes(bytes)
         var row = ProbeReport.Row(node: node.name, url: endpoint.url, bytes: bytes)
         var start = ContinuousClock.now
@@ -85,7 +85,7 @@ struct ClusterProbe: Sendable {
     }
 
     /// Returns a new key, if possible in a partition that the node leads, so that each node is also tested as a leader.
-    private func key(for node: String) -> String {
+    private func randomProbeKey(for node: String) -> String {
         let leaderPartitions: Set<Int> = Set(
             map.partitions.filter { $0.leader ?? $0.members.first == node }.map(\.partition))
         let count: Int = map.partitions.count

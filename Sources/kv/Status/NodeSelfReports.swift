@@ -11,7 +11,7 @@ enum NodeSelfReports {
             for endpoint in target.endpoints {
                 // The caller's error already covers the endpoints that do not respond.
                 group.addTask {
-                    let response: ServerResponse? = try? await endpoint.limitingTimeout(to: .seconds(1)).send(
+                    let response: ServerResponse? = try? await endpoint.replacingTimeout(with: .seconds(1)).send(
                         .get, "/health")
                     return response.flatMap { try? endpoint.decode(NodeHealthDocument.self, from: $0) }
                 }

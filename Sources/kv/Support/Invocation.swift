@@ -4,6 +4,7 @@ import KVConfiguration
 /// Prepares the command line for ArgumentParser, which by itself accepts options only after their subcommand and
 /// suggests nothing for a mistyped subcommand.
 enum Invocation {
+    /// The client options that may precede the subcommand. Each takes a value.
     private static let leadingOptions: Set<Substring> = ["--url", "--timeout", "--output", "-o"]
     /// Suggestions for the command names that users of other stores try first.
     private static let commandSuggestions: [String: String] = [

@@ -23,19 +23,19 @@ struct NodeSet {
         let nodes: [NodeDocument] = try await client.fetchDocument("/nodes", as: NodesDocument.self).nodes.filter {
             $0.id != 0
         }
-        let members: [Int: NodeDocument] = Dictionary(
+        let nodesByNumber: [Int: NodeDocument] = Dictionary(
             nodes.compactMap { node in number(of: node.name).map { ($0, node) } },
             uniquingKeysWith: { first, _ in first })
-        guard !members.isEmpty else {
+        guard !nodesByNumber.isEmpty else {
             throw CommandFailure(.error, "the cluster has no node named like \(name)-0; see `kv nodes` for the names")
         }
-        let surplus: [NodeDocument] = members.filter { $0.key >= count }.sorted { $0.key > $1.key }.map(\.value)
-        let missing: [Int] = (0..<count).filter { members[$0] == nil }
+        let surplus: [NodeDocument] = nodesByNumber.filter { $0.key >= count }.sorted { $0.key > $1.key }.map(\.value)
+        let missing: [Int] = (0..<count).filter { nodesByNumber[$0] == nil }
         let remaining: [NodeDocument] = nodes.filter { number(of: $0.name) ?? 0 < count }
         let replicationFactor: Int = try await client.fetchDocument("/policy", as: PolicyDocument.self).replicas
         if !surplus.isEmpty { try requireReplicationFactor(replicationFactor, nodes: remaining.count + missing.count) }
-        try await withdrawInvitations(except: Set(members.keys))
-        for node in (0..<count).compactMap({ members[$0] }) where node.removing == true {
+        try await withdrawInvitations(except: Set(nodesByNumber.keys))
+        for node in (0..<count).compactMap({ nodesByNumber[$0] }) where node.removing == true {
             // Cancel the removal of a node that belongs to the set again. If the removal has just finished, the next
             // attempt invites the node.
             guard try await sendIfNodeExists(.post, "/nodes/\(node.name)/undrain") else {
@@ -43,14 +43,16 @@ struct NodeSet {
             }
         }
         let notYetDrained: [NodeDocument] = surplus.filter { $0.removing != true || $0.drained != true }
-        if !notYetDrained.isEmpty { try await drain(notYetDrained, to: remaining, factor: replicationFactor) }
+        if !notYetDrained.isEmpty {
+            try await drain(notYetDrained, to: remaining, replicationFactor: replicationFactor)
+        }
         for number in missing {
             _ = try await client.request(
                 .post, "/join?name=\(name)-\(number)&configured=true&ttl=\(Self.invitationTTLSeconds)")
         }
         // Skip the restart check if nodes are being added. The highest-numbered node is then a new one, and its
         // readiness probe already delays a rolling restart.
-        if let last = members[count - 1], missing.isEmpty { try await requireSafeToRestart(last) }
+        if let highestNode = nodesByNumber[count - 1], missing.isEmpty { try await requireSafeToRestart(highestNode) }
     }
 
     /// Returns N for a node named `NAME-N`; `nil` for any other name.
@@ -64,13 +66,16 @@ struct NodeSet {
     /// Starts draining the surplus nodes, and throws a transient failure so that the caller waits for the drain. Checks
     /// first that enough healthy nodes remain, because the controller checks each removal separately: it would accept
     /// the first removals and reject only the one that leaves too few nodes.
-    private func drain(_ surplus: [NodeDocument], to remaining: [NodeDocument], factor: Int) async throws -> Never {
+    private func drain(_ surplus: [NodeDocument], to remaining: [NodeDocument], replicationFactor: Int) async throws
+        -> Never
+    {
         let names: String = surplus.map(\.name).joined(separator: ", ")
         let unhealthy: [NodeDocument] = remaining.filter { [.failed, .down, .degraded, .draining].contains($0.state) }
         let problems: String = unhealthy.map { "; \($0.name) is \($0.state.rawValue)" }.joined()
-        guard remaining.count - unhealthy.count >= factor else {
+        guard remaining.count - unhealthy.count >= replicationFactor else {
             throw transientFailure(
-                "cannot drain \(names) to fewer than \(counted(factor, "healthy node"))\(problems); see `kv status`")
+                "cannot drain \(names) to fewer than \(counted(replicationFactor, "healthy node"))\(problems); see `kv status`"
+            )
         }
         for node in surplus where node.removing != true {
             // Defer the removal until the node stops. A removed node fails every request, and clients stay connected to
@@ -80,21 +85,21 @@ struct NodeSet {
         throw transientFailure("draining \(names), which continues without this command\(problems); see `kv moves`")
     }
 
-    private func requireReplicationFactor(_ factor: Int, nodes: Int) throws {
-        guard nodes < factor else { return }
+    private func requireReplicationFactor(_ replicationFactor: Int, nodes: Int) throws {
+        guard nodes < replicationFactor else { return }
         throw CommandFailure(
             .error,
-            "cannot scale down to \(counted(nodes, "node")), because the replication factor is \(factor); nothing was "
-                + "changed. Keep at least \(factor) nodes, or first run `kv policy --replicas \(nodes)`")
+            "cannot scale down to \(counted(nodes, "node")), because the replication factor is \(replicationFactor); nothing was "
+                + "changed. Keep at least \(replicationFactor) nodes, or first run `kv policy --replicas \(nodes)`")
     }
 
     /// Withdraws the invitations of an earlier scale-up whose nodes have not joined, for node numbers from `count`
     /// upward. The numbers of the invited nodes and the joined nodes together have no gaps, so the search ends at the
     /// first uninvited number above all joined nodes.
-    private func withdrawInvitations(except members: Set<Int>) async throws {
-        for number in count..<Self.maximumCount where !members.contains(number) {
+    private func withdrawInvitations(except joinedNumbers: Set<Int>) async throws {
+        for number in count..<Self.maximumCount where !joinedNumbers.contains(number) {
             let wasInvited: Bool = try await sendIfNodeExists(.delete, "/nodes/\(name)-\(number)")
-            if !wasInvited, number > members.max() ?? 0 { return }
+            if !wasInvited, number > joinedNumbers.max() ?? 0 { return }
         }
     }
 

@@ -6,6 +6,7 @@ import KVEssentials
 /// The `--force` flag of commands that write a file. Scripts run these commands repeatedly with the same file name, so
 /// the commands replace their own earlier output even without the flag.
 struct OverwriteOptions: ParsableArguments {
+    /// The size limit for reading an existing file to check whether it is the command's earlier output.
     private static let maximumFileBytes: Int = 4 << 20
 
     @Flag(help: "Overwrite the file even if this command has not written it.")

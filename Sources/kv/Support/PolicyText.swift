@@ -54,8 +54,8 @@ extension ClusterConfiguration {
                 of: policy, nodes: nodes.map { ($0.zone, $0.weight) }, partitions: partitions,
                 isolatesZones: isolateZones)
         else { return [] }
-        let limit: String = redundancy.copies < nodes.count ? "isolate_zones allows" : "the nodes allow"
-        let limitNote: String = redundancy.copies < policy.replicas ? " (\(limit) no more)" : ""
+        let limitedBy: String = redundancy.copies < nodes.count ? "isolate_zones allows" : "the nodes allow"
+        let limitNote: String = redundancy.copies < policy.replicas ? " (\(limitedBy) no more)" : ""
         return [
             "policy in this configuration: \(policy.text)",
             "a new cluster keeps \(counted(redundancy.copies, "replica")) of each key\(limitNote), and survives "

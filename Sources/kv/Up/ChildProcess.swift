@@ -27,7 +27,7 @@ final class ChildProcess: Sendable {
 
     private struct State {
         /// The PID; `nil` once the process has been reaped, because the PID may then be reused.
-        var process: pid_t?
+        var unreapedID: pid_t?
         var inputDescriptor: Int32
         var termination: Termination?
         var waiters: [CheckedContinuation<Termination, Never>] = []
@@ -52,7 +52,7 @@ final class ChildProcess: Sendable {
         }
         let output = spawned.output
         processID = spawned.id
-        state = Mutex(State(process: spawned.id, inputDescriptor: spawned.input))
+        state = Mutex(State(unreapedID: spawned.id, inputDescriptor: spawned.input))
         do {
             try WorkerThread.detach("kv-child") { [self] in
                 ChildProcess.readLines(output, onLine)
@@ -86,11 +86,11 @@ final class ChildProcess: Sendable {
 
     /// Requests a clean shutdown by closing the child's standard input and sending SIGTERM. Safe to call repeatedly, or
     /// after the process has exited.
-    func stop() {
+    func closeInputAndTerminate() {
         state.locked { state in
             if state.inputDescriptor >= 0 { close(state.inputDescriptor) }
             state.inputDescriptor = -1
-            if let process = state.process { _ = kill(process, SIGTERM) }
+            if let process = state.unreapedID { _ = kill(process, SIGTERM) }
         }
     }
 
@@ -103,7 +103,7 @@ final class ChildProcess: Sendable {
 
     private func send(_ signal: Int32) {
         state.locked { state in
-            if let process = state.process { _ = kill(process, signal) }
+            if let process = state.unreapedID { _ = kill(process, signal) }
         }
     }
 
@@ -115,7 +115,7 @@ final class ChildProcess: Sendable {
             _ = waitpid(processID, &status, 0)
             let signal = status & 0x7F
             let termination = signal == 0 ? Termination.status(status >> 8 & 0xFF) : .signal(signal)
-            state.process = nil
+            state.unreapedID = nil
             if state.inputDescriptor >= 0 { close(state.inputDescriptor) }
             state.inputDescriptor = -1
             state.termination = termination

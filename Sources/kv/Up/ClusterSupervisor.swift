@@ -83,11 +83,11 @@ final class ClusterSupervisor: Service {
     private func supervise(_ spec: ProcessSpec, waitBeforeStopping: @escaping @Sendable () async -> Void) async throws {
         let processSupervisor = ProcessSupervisor(
             spec: spec, executable: executable, restartsOnFailure: restartsOnFailure,
-            wasHealthy: { [watcher] in watcher.wasHealthy },
+            wasEverHealthy: { [watcher] in watcher.wasEverHealthy },
             printLine: { [self] in printLine(spec.name, $0) },
             onProcessIDChange: { [self] id in
                 processes.setProcessID(id, for: spec.name)
-                if let id, watcher.wasHealthy { printLine(spec.name, "restarted as process \(id)") }
+                if let id, watcher.wasEverHealthy { printLine(spec.name, "restarted as process \(id)") }
             })
         try await processSupervisor.run(waitBeforeStopping: waitBeforeStopping)
     }

@@ -15,7 +15,7 @@ final class ClusterWatcher: Sendable {
 
     private let cluster: ClusterConfiguration
     private let processes: ProcessTable
-    private let servers: [Endpoint]
+    private let controlEndpoints: [Endpoint]
     private let hasBeenHealthy = Atomic<Bool>(false)
 
     /// - Throws: `SecurityError` if the cluster's certificates cannot be used.
@@ -24,14 +24,14 @@ final class ClusterWatcher: Sendable {
         self.processes = processes
         let name = cluster.controller == nil ? cluster.nodes[0].name : "controller"
         let security = try ServerSecurity(directory: cluster.securityDirectory, name: name)
-        let transport = ClientSecurity.transport(forMemberOf: security)
-        servers = cluster.controlAddresses.map {
+        let transport = ClientSecurity.transport(forProcessIn: security)
+        controlEndpoints = cluster.controlAddresses.map {
             Endpoint(url: "\(security.scheme)://\($0)", timeout: .seconds(2), transport: .success(transport))
         }
     }
 
     /// Whether the cluster has ever been healthy.
-    var wasHealthy: Bool { hasBeenHealthy.load(ordering: .relaxed) }
+    var wasEverHealthy: Bool { hasBeenHealthy.load(ordering: .relaxed) }
 
     /// Waits until the controller responds. Returns `false` if the task is cancelled first.
     func waitForController() async -> Bool {
@@ -54,12 +54,12 @@ final class ClusterWatcher: Sendable {
                 lastEventID = events.last?.id ?? lastEventID ?? 0
             }
             if let health = await fetch("/health", as: HealthDocument.self), health.verdict != reportedVerdict,
-                wasHealthy || health.verdict == .ok || ContinuousClock.now >= gracePeriodEndsAt
+                wasEverHealthy || health.verdict == .ok || ContinuousClock.now >= gracePeriodEndsAt
             {
                 reportedVerdict = health.verdict
                 report(health)
             }
-            let pollInterval = wasHealthy ? ClusterWatcher.pollInterval : ClusterWatcher.startupPollInterval
+            let pollInterval = wasEverHealthy ? ClusterWatcher.pollInterval : ClusterWatcher.startupPollInterval
             do { try await Task.sleep(for: pollInterval) } catch { return }
         }
     }
@@ -107,7 +107,7 @@ final class ClusterWatcher: Sendable {
 
     /// Fetches the document at `path`; `nil` if the controller cannot provide it right now.
     private func fetch<Document: Decodable>(_ path: String, as type: Document.Type) async -> Document? {
-        for server in servers {
+        for server in controlEndpoints {
             do { return try await server.fetchDocument(path, as: type) } catch { continue }
         }
         return nil

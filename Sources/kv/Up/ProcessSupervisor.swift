@@ -21,7 +21,7 @@ struct ProcessSupervisor: Sendable {
     let restartsOnFailure: Bool
     /// Returns whether the cluster has ever been healthy. Before the cluster is first healthy, a failure of this
     /// process ends `kv up` with an error, because the configuration is most likely wrong.
-    let wasHealthy: @Sendable () -> Bool
+    let wasEverHealthy: @Sendable () -> Bool
     /// Prints a message about the process, or a line of its output, to the terminal.
     let printLine: @Sendable (String) -> Void
     /// Called with the ID of each new process, and with `nil` when the process has exited.
@@ -42,21 +42,21 @@ struct ProcessSupervisor: Sendable {
                     log.locked { $0.append(line) }
                     if let level = LogLine.level(of: line), level < .warning { return }
                     // Skip the controller's events, because `ClusterWatcher` prints them.
-                    if wasHealthy(), line.contains("kv.event") { return }
+                    if wasEverHealthy(), line.contains("kv.event") { return }
                     printLine(String(line))
                 }
                 onProcessIDChange(child.processID)
                 let termination = await wait(for: child, waitBeforeStopping)
                 onProcessIDChange(nil)
-                if Task.isCancelled { return reportUncleanStop(termination) }
-                guard wasHealthy() else {
+                if Task.isCancelled { return reportStopIfUnclean(termination) }
+                guard wasEverHealthy() else {
                     throw CommandFailure(.error, "\(spec.name) could not start: it \(termination)")
                 }
                 failureReason = "\(termination)"
             } catch {
                 // Once the cluster has been healthy, an error in one process does not stop the rest. The error may be
                 // temporary: resources may become available, or the binary may be in the middle of being replaced.
-                guard wasHealthy() else { throw error }
+                guard wasEverHealthy() else { throw error }
                 failureReason = error.message
             }
             guard restartsOnFailure else { return printLine("\(failureReason); not restarting (--no-restart)") }
@@ -66,7 +66,7 @@ struct ProcessSupervisor: Sendable {
         }
     }
 
-    private func reportUncleanStop(_ termination: ChildProcess.Termination) {
+    private func reportStopIfUnclean(_ termination: ChildProcess.Termination) {
         // An exit by SIGTERM counts as clean: the signal simply terminates a process that is still starting, and such a
         // process has nothing to shut down.
         guard termination != .status(0), termination != .signal(SIGTERM) else { return }
@@ -82,7 +82,7 @@ struct ProcessSupervisor: Sendable {
         } onCancel: {
             let task = Task {
                 await waitBeforeStopping()
-                child.stop()
+                child.closeInputAndTerminate()
                 do { try await Task.sleep(for: ProcessSupervisor.stopTimeout) } catch { return }
                 child.forceKill()
             }

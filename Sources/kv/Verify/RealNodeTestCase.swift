@@ -9,6 +9,7 @@ import KVServer
 struct RealNodeTestCase {
     static let name = "a real node keeps its data across a clean stop and a kill"
 
+    /// What a step does. `flush` does not trigger a flush; it waits until the node has flushed to the backend.
     private enum Action {
         case start, flush, stop, kill
         case write(round: Int)

@@ -13,6 +13,7 @@ struct InitialKeys {
 
     private let reader: KeyReader
     private let prefix: String?
+    /// The only key to read, if a single key is watched; `nil` to list the keys under `prefix`.
     private let key: String?
     private var listedVersions: [[UInt8]: KVProtocols.Version] = [:]
 
@@ -23,7 +24,7 @@ struct InitialKeys {
     }
 
     /// Whether the last listing already included this change or a later change to its key.
-    func covers(_ change: Change) -> Bool {
+    func alreadyListed(_ change: Change) -> Bool {
         listedVersions[Array(change.key.utf8)].map { $0 >= change.version } ?? false
     }
 

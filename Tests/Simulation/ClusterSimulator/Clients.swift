@@ -46,7 +46,7 @@ final class Clients: @unchecked Sendable {
                 Transaction(tests: [], then: keys.sorted().map { .get($0) }, otherwise: []))
             lastID += 1
             backUp(
-                partition, as: Call(id: lastID, operation: read, wall: time.wallMilliseconds, invoked: time.now),
+                partition, as: Call(id: lastID, operation: read, wallTime: time.wallMilliseconds, invoked: time.now),
                 at: leader, through: process)
         case (3, let leader?) where time.random.chance(0.05):
             sendRequest(.versionFloor(partition, time.now), at: leader, through: process) { _ in }
@@ -115,7 +115,7 @@ final class Clients: @unchecked Sendable {
     private func send(_ operation: Operation, to process: NodeProcess, timeout: UInt64, mustSucceed: Bool = false) {
         guard let partition = operation.key?.partition(of: scenario.partitions) else { return }
         let (id, index) = (begin(at: process), calls.count)
-        calls.append(Call(id: id, operation: operation, wall: time.wallMilliseconds, invoked: time.now))
+        calls.append(Call(id: id, operation: operation, wallTime: time.wallMilliseconds, invoked: time.now))
         time.trace("client #\(id) at \(process.name) p\(partition): \(TraceFormat.text(operation))")
         process.put(
             .operation(partition, operation, deadline: process.deadline(after: timeout)) { [unowned self] result in
@@ -135,7 +135,7 @@ final class Clients: @unchecked Sendable {
         }
         // The checker learns the time from invocations, and a key may expire while a request is in flight.
         for key in call.operation.keys where workload.expiringKeys.contains(key) {
-            calls.append(Call(id: call.id, operation: .get(key), wall: time.wallMilliseconds, invoked: time.now))
+            calls.append(Call(id: call.id, operation: .get(key), wallTime: time.wallMilliseconds, invoked: time.now))
         }
     }
 
@@ -181,18 +181,18 @@ final class Clients: @unchecked Sendable {
     /// A page counts as a get of every key in its range.
     private func list(at leader: NodeID, through process: NodeProcess) {
         let after = time.random.chance(0.6) ? nil : time.random.pick(scenario.keys)
-        let (invoked, wall) = (time.now, time.wallMilliseconds)
+        let (invoked, wallTime) = (time.now, time.wallMilliseconds)
         let request = PeerRequest.list(
             scenario.partitionIDs, prefix: [], after: after, limit: time.random.pick([3, 100]), values: true)
         sendRequest(request, at: leader, through: process) { [unowned self] reply in
-            guard case .list(let entries, let reach, let unavailable) = reply else {
+            guard case .list(let entries, let resumeAfter, let unavailable) = reply else {
                 return time.fail(.outcomes, "a listing got the response \(reply)")
             }
             if !entries.isEmpty { time.count(.listings) }
             for key in scenario.keys where !unavailable.contains(key.partition(of: scenario.partitions)) {
-                guard after.map({ $0 < key }) ?? true, key <= reach ?? key else { continue }
+                guard after.map({ $0 < key }) ?? true, key <= resumeAfter ?? key else { continue }
                 lastID += 1
-                calls.append(Call(id: lastID, operation: .get(key), wall: wall, invoked: invoked))
+                calls.append(Call(id: lastID, operation: .get(key), wallTime: wallTime, invoked: invoked))
                 time.trace("client #\(lastID) is part of a listing by \(leader)")
                 complete(calls.count - 1, entries.first { $0.key == key }.map { .value($0.record) } ?? .absent)
             }

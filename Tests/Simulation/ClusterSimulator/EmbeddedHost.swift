@@ -25,7 +25,7 @@ final class EmbeddedHost: SystemPartition, @unchecked Sendable {
         self.time = time
         standby = Standby(hostNodeName: process.name, settings: controller.settings, clock: controller.clock)
         core = EmbeddedCore(
-            name: process.name, settings: controller.settings, mayCreateCluster: mayCreateCluster, system: self,
+            name: process.name, settings: controller.settings, isFounder: mayCreateCluster, system: self,
             logger: TraceLog.logger("\(process.name) controller", time: time), clock: controller.clock,
             transferLeadership: { node in process.put(.perform { $0?.systemReplica.transferLeadership(to: node) }) },
             makeRandom: { Randomness(time.random.next()) })

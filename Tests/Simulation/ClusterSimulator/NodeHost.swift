@@ -45,7 +45,7 @@ final class NodeHost: @unchecked Sendable {
         // With one key per range, a backup takes several steps.
         if scenario.keys.count > 10 { settings.machine.rangeKeys = 1 }
         // Transactions of three keys then count as large.
-        if scenario.keys.count != 10 { settings.machine.claimKeys = 1 }
+        if scenario.keys.count != 10 { settings.machine.maximumKeysPerVerification = 1 }
         if scenario.space != nil { settings.machine.maximumTransactionBytes /= SpaceScenario.scale }
         settings.verifiesReads = scenario.verifiesReads
         settings.isolatesZones = scenario.profile == .zones

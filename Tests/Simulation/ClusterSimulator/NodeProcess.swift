@@ -48,7 +48,7 @@ final class NodeProcess: @unchecked Sendable {
         drive.updateFreeSpace()
         let directory = try DataDirectory(
             path: "/data", backendType: settings.backend, disk: drive.disk, newIdentity: time.random.next() | 1,
-            reserveUnit: scenario.space == nil ? Reserves.defaultUnitBytes : SpaceScenario.unit)
+            reserveUnitBytes: scenario.space == nil ? Reserves.defaultUnitBytes : SpaceScenario.unit)
         var storageSettings = NodeStorage.Settings(
             seed: settings.digestSeed, segmentBytes: 8_192, flushOperations: scenario.flushOperations,
             scrubBytesPerSecond: 4 << 20, scrubPassMilliseconds: 3_000)
@@ -58,7 +58,7 @@ final class NodeProcess: @unchecked Sendable {
             settings: storageSettings,
             driver: .caller, clock: clock, versionCache: VersionCache(partitions: settings.partitions, capacity: 2)
         ) { relay.process?.notify($0) }
-        let session = ControllerSession(directory: directory, positionAtStart: storage.durable)
+        let session = ControllerSession(directory: directory, positionAtStart: storage.durablePosition)
         exchange = HeartbeatExchange(settings: settings, session: session, clock: clock, logger: logger)
         let stored = try storage.boot(settings, newIncarnation: time.random.next() | 1)
         endpoint = Endpoint(stored.identity, network: network, time: time)
@@ -143,7 +143,7 @@ final class NodeProcess: @unchecked Sendable {
         if core.cluster.isRolledBack, !drive.wasRestored {
             time.fail(.invariants, "\(name) was rejected as rolled back although its directory was never restored")
         }
-        if storage.appended > storage.durable { wake(storage.journal) }
+        if storage.appendedPosition > storage.durablePosition { wake(storage.journal) }
         if storage.view.isFlushing, storage.pendingFlushJob == nil { wake(storage.flusher) }
         while scheduledReads < storage.prefetcher.pool?.queuedCount ?? 0 {
             scheduledReads += 1

@@ -6,19 +6,19 @@ public struct Call: Sendable {
     public var id: UInt64
     public var operation: Operation
     /// The time on the leader's wall clock, which decides expiry.
-    public var wall: UInt64
+    public var wallTime: UInt64
     public var invoked: UInt64
     /// `nil` if there was no response. The operation may then take effect at any time after `invoked`, or never.
     public var returned: UInt64?
     public var outcome: Outcome?
 
     public init(
-        id: UInt64, operation: Operation, wall: UInt64 = 0, invoked: UInt64, returned: UInt64? = nil,
+        id: UInt64, operation: Operation, wallTime: UInt64 = 0, invoked: UInt64, returned: UInt64? = nil,
         outcome: Outcome? = nil
     ) {
         self.id = id
         self.operation = operation
-        self.wall = wall
+        self.wallTime = wallTime
         self.invoked = invoked
         self.returned = returned
         self.outcome = outcome
@@ -81,7 +81,7 @@ public struct LinearizabilityChecker {
         let all = history.filter { $0.operation.key != nil }
         walls = calls.map { call in
             let end = call.isOpen ? UInt64.max : call.returned ?? .max
-            return all.filter { $0.invoked <= end }.map(\.wall).max() ?? 0
+            return all.filter { $0.invoked <= end }.map(\.wallTime).max() ?? 0
         }
     }
 
@@ -137,7 +137,7 @@ public struct LinearizabilityChecker {
     /// The states that the call may produce if its response is consistent with `state`; empty if it is not.
     static func outcomes(of call: Call, in state: KeyState, maximumWall: UInt64) -> [KeyState] {
         var results: [KeyState] = []
-        let mustBeGone = state.expiresAt != 0 && state.expiresAt <= call.wall
+        let mustBeGone = state.expiresAt != 0 && state.expiresAt <= call.wallTime
         if !mustBeGone, let result = apply(call, to: state) { results.append(result) }
         if state.value != nil, state.expiresAt != 0, state.expiresAt <= maximumWall {
             var gone = state

@@ -69,7 +69,7 @@ struct RunParameters {
         // A read quorum of one is not verified.
         if policy.write < 2 || policy.read < 2 { faults.removeAll { [.hideRecord, .revertRecord].contains($0.0) } }
         settings.rangeKeys = max(1, walkPage / 4)
-        settings.claimKeys = max(1, walkPage / 2)
+        settings.maximumKeysPerVerification = max(1, walkPage / 2)
     }
 
     private static func faults(of weather: FaultProfile, random: inout Random) -> [(Fault, Int)] {

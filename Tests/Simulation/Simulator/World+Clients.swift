@@ -72,12 +72,12 @@ extension World {
     func invoke(_ operation: Operation, at node: NodeID) -> UInt64 {
         let id = UInt64(calls.count + 1)
         report.metrics.operations += 1
-        let wall = nodes[index(node)].wall(now)
+        let wallTime = nodes[index(node)].wallTime(now)
         if case .put(_, let value, _, _) = operation { writers[value] = id }
         if case .transaction(let transaction) = operation {
             for case .put(_, let value, _, _) in transaction.then { writers[value] = id }
         }
-        calls.append(Call(id: id, operation: operation, wall: wall, invoked: now))
+        calls.append(Call(id: id, operation: operation, wallTime: wallTime, invoked: now))
         guard nodes[index(node)].process != nil, nodes[index(node)].pausedUntil <= now else {
             calls[calls.count - 1].outcome = .rejected(.failed)
             return id
@@ -101,7 +101,7 @@ extension World {
             }
             listings[id] = (store.state.purgeEpoch, entries)
         }
-        step(node, .operation(id: id, operation, wallMilliseconds: wall))
+        step(node, .operation(id: id, operation, wallMilliseconds: wallTime))
         if pending[id] != nil {
             let timeout = isCalm ? 5_000_000 : random.around(random.pick([100_000, 1_000_000, 3_000_000]))
             queue.schedule(.cancel(node, boot: boot, operation: id), at: now + timeout)
@@ -168,7 +168,7 @@ extension World {
         for (key, record) in entries {
             // Expired records are not checked, because a listing hides them, and their expiry may not have been
             // written.
-            if let record, record.expiresAt != 0, record.expiresAt <= barrier.wall { continue }
+            if let record, record.expiresAt != 0, record.expiresAt <= barrier.wallTime { continue }
             var call = barrier
             call.id = UInt64(calls.count + 1)
             call.operation = .get(key)

@@ -75,7 +75,7 @@ final class SimulatedNode {
     /// The monotonic clock, in milliseconds.
     func clock(_ now: UInt64) -> UInt64 { clockStart + now * clockSpeed / 1_000_000 }
     /// This node's wall clock, in milliseconds since 1970.
-    func wall(_ now: UInt64) -> UInt64 { wallOffset + now / 1_000 }
+    func wallTime(_ now: UInt64) -> UInt64 { wallOffset + now / 1_000 }
 }
 
 /// Processes and their disks.

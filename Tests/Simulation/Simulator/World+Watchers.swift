@@ -145,7 +145,7 @@ extension World {
         }
         for (key, story) in watchers[index].story.sorted(by: { $0.key < $1.key }) {
             for record in story where !record.isTombstone {
-                var call = Call(id: UInt64(calls.count + 1), operation: .get(key), wall: 0, invoked: 0)
+                var call = Call(id: UInt64(calls.count + 1), operation: .get(key), wallTime: 0, invoked: 0)
                 call.returned = now
                 call.outcome = .value(record)
                 calls.append(call)

@@ -31,7 +31,7 @@ import Testing
                             result.seconds = Double(number + 1)
                             result.cpuSeconds = result.seconds / 2
                             result.latency.record(UInt64(1000 * round), count: 1000)
-                            if mix == .load { (result.bytesStored, result.bytesWritten) = (100, 250) }
+                            if mix == .load { (result.bytesSubmitted, result.diskBytesWritten) = (100, 250) }
                             report.add(result, BenchCell(valueBytes: size, mix: mix, writers: writers), contender.name)
                         }
                     }

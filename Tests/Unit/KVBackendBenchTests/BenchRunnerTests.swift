@@ -237,8 +237,8 @@ private final class LossyReader: BenchReader {
 
     init(_ backend: any StorageBackend) { self.backend = backend }
 
-    func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Int? { nil }
-    func scan(_ request: ScanRequest) throws(StorageError) -> Int { 0 }
+    func readValueLength(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Int? { nil }
+    func scanEntryCount(_ request: ScanRequest) throws(StorageError) -> Int { 0 }
     func record(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {
         try backend.read(partition, key)
     }

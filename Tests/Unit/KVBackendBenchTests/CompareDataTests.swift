@@ -7,7 +7,7 @@ import Testing
 
 @Suite struct CompareDataTests {
     private func entries(_ data: CompareData) -> [Key: [UInt8]] {
-        Dictionary(uniqueKeysWithValues: (0..<data.count).map { data.entry($0) }.map { ($0.key, $0.value) })
+        Dictionary(uniqueKeysWithValues: (0..<data.keyCount).map { data.entry($0) }.map { ($0.key, $0.value) })
     }
 
     /// Every tenth value is large.
@@ -27,17 +27,17 @@ import Testing
         let data = try sample(0..<10_000, keys: 10_000, bytes: 100_000)
         #expect(98_900...100_000 ~= data.totalBytes)
         let sampled = entries(data)
-        #expect(0.07...0.13 ~= Double(sampled.values.count { $0.count == 1000 }) / Double(data.count))
+        #expect(0.07...0.13 ~= Double(sampled.values.count { $0.count == 1000 }) / Double(data.keyCount))
         let late = sampled.keys.count { Int($0.description.dropFirst()) ?? 0 >= 5000 }
-        #expect(0.44...0.56 ~= Double(late) / Double(data.count))
+        #expect(0.44...0.56 ~= Double(late) / Double(data.keyCount))
     }
 
     @Test func `a sample depends neither on order nor on repeated keys`() throws {
         let forward = try sample(0..<1000, keys: 50, bytes: 1 << 20)
-        #expect(forward.count == 50)
+        #expect(forward.keyCount == 50)
         #expect(try entries(sample((0..<1000).reversed() + (0..<1000), keys: 50, bytes: 1 << 20)) == entries(forward))
         var empty = try CompareSampler(keys: 1)
-        #expect(empty.finish()?.count == nil)
+        #expect(empty.finish()?.keyCount == nil)
     }
 
     @Test func `workers read the data that was written for them`() throws {
@@ -58,7 +58,7 @@ import Testing
     }
 
     @Test func `large values reduce the default number of keys`() throws {
-        #expect(try CompareData(sizes: [1 << 20], keys: nil).count == 128)
+        #expect(try CompareData(sizes: [1 << 20], keys: nil).keyCount == 128)
     }
 
     @Test func `every backend ends up with the same records`() throws {
@@ -72,7 +72,7 @@ import Testing
             let steps: [CompareStep] = [.probe, .load, .round(0), .delete]
             #expect(try Set(steps.flatMap { try store.run($0).keys }) == Set(CompareMetric.allCases))
             let backend = try factory.open(BackendContext(path: scratch.path, partitions: BenchKeys.partitionCount))
-            let keys = (0..<data.count).map { data.entry($0).key }
+            let keys = (0..<data.keyCount).map { data.entry($0).key }
             let records = try keys.compactMap { try backend.read($0.partition(of: BenchKeys.partitionCount), $0) }
             try backend.close()
             return records

@@ -9,7 +9,7 @@ import Testing
 /// Parts of the conformance suite that no backend is certain to reach.
 @Suite struct ConformancePartsTests {
     private func point(_ number: Int, _ callDescription: String) -> FaultPoint {
-        FaultPoint(number: number, phase: .begin(1), callDescription: callDescription)
+        FaultPoint(number: number, phase: .applying(1), callDescription: callDescription)
     }
 
     @Test("all fault points are sampled if they fit within the limit")
@@ -47,15 +47,15 @@ import Testing
         var trace = DiskTrace()
         trace.events = [
             .create(in: 0, name: "keys", 1, isDirectory: true), .create(in: 0, name: "new", 2, isDirectory: true),
-            .sync(.everything, covers: 2),
+            .sync(.everything, coveredEventCount: 2),
             .create(in: 1, name: "k", 3, isDirectory: false), .create(in: 2, name: "1", 4, isDirectory: false),
             .exchange(in: 2, name: "1", with: 1, otherName: "k"),
-            .sync(.directory(1), covers: 6),
+            .sync(.directory(1), coveredEventCount: 6),
         ]
         for object in 1...4 { trace.paths[object] = "\(object)" }
         let model = CrashModel(trace)
         func files(_ count: Int, without lostOutOfOrder: Set<Int> = []) -> [String: DiskObjectID] {
-            let files = model.tree(afterEntryChanges: count, without: lostOutOfOrder).files
+            let files = model.survivingPaths(afterEntryChanges: count, without: lostOutOfOrder).files
             return Dictionary(uniqueKeysWithValues: files.map { ($0.path, $0.file) })
         }
         #expect(files(4) == ["keys/k": 3, "new/1": 4])
@@ -73,11 +73,11 @@ import Testing
         let worker = try #require(ConformanceWorker.forTests, "the worker was not built")
         let suite = try subject.suite(worker: worker)
         func play(_ target: Int?) throws -> (points: [FaultPoint], marks: [ProgressMark]) {
-            let scratch = try ScratchDirectory.inMemory(for: suite)
+            let scratch = try ScratchDirectory.preferringMemory(for: suite)
             let directory = try scratch.makeEmptySubdirectory("store")
             let observer = FaultObserver(try suite.makeRecorder(for: directory), .failedRead, target: target)
             let job = suite.job(.faults, in: directory)
-            let marks = try TracedRun.run(suite.worker, job, scratch: "\(scratch.path)/worker", observer)
+            let marks = try TracedRun.run(suite.worker, job, outputPathPrefix: "\(scratch.path)/worker", observer)
             return (observer.points, marks)
         }
         let first = try play(nil).points.first { $0.phase == .opening && $0.callDescription == "getdents rocksdb" }
@@ -95,10 +95,11 @@ import Testing
         let worker = try #require(ConformanceWorker.forTests, "the worker was not built")
         let suite = try #require(TestedBackend.named("sqlite")).suite(worker: worker)
         for (target, rejection) in [(nil, "foreign"), (0, "io")] as [(Int?, String)] {
-            let scratch = try ScratchDirectory.inMemory(for: suite)
+            let scratch = try ScratchDirectory.preferringMemory(for: suite)
             let recorder = ListingObserver(try suite.makeRecorder(for: directory.path), target: target)
             let marks = try TracedRun.run(
-                suite.worker, suite.job(.inspection, in: directory.path), scratch: "\(scratch.path)/worker", recorder)
+                suite.worker, suite.job(.inspection, in: directory.path), outputPathPrefix: "\(scratch.path)/worker",
+                recorder)
             #expect(marks.contains(.note("rejected: \(rejection)")), "\(marks)")
             #expect(try FolderMarker.type(of: directory.path) == "file")
         }
@@ -116,7 +117,7 @@ import Testing
         }
 
         func willEnter(_ call: SystemCall) -> Intervention {
-            guard call.kind == .getdents, recorder.objectOfDescriptor(call, 0) != nil else { return .none }
+            guard call.kind == .getdents, recorder.objectOfDescriptorArgument(call, 0) != nil else { return .none }
             defer { count += 1 }
             return count == target ? .fail(EIO) : .none
         }

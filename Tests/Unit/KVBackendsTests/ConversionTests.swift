@@ -99,7 +99,8 @@ import Testing
     private func content(_ subject: TestedBackend, _ directory: TestDirectory) throws -> Content {
         try withStorage(subject, directory) { storage, dataDirectory in
             var content = Content(
-                identity: dataDirectory.identity, position: storage.durable, note: try storage.node("note"), states: [],
+                identity: dataDirectory.identity, position: storage.durablePosition,
+                note: try storage.nodeMetadata("note"), states: [],
                 digests: [], records: [:])
             for index in 0..<Self.partitions {
                 let partition = PartitionID(UInt16(index))

@@ -11,11 +11,14 @@ import Testing
 @Suite struct MistakeTests {
     /// Mistakes that the first failure of the suite must name.
     private static let basic: [(FlawedStore.Flaw, Mistake)] = [
-        (.absentIsError, .absentKey), (.absentIsEmpty, .absentKey), (.absentIsNext, .absentKey),
-        (.keepsPointer, .borrowedBytes), (.cutsAtZero, .borrowedBytes), (.onlyInserts, .noOverwrite),
-        (.deleteStoresEmpty, .delete), (.absentDeleteFails, .delete), (.ignoresCase, .keyIdentity),
-        (.cutsKeys, .keyIdentity), (.cutsValues, .longValue), (.excludesStart, .scanStart), (.ignoresStart, .scanStart),
-        (.signedOrder, .scanOrder), (.insertionOrder, .scanOrder), (.ignoresVisit, .scanStop),
+        (.absentIsError, .mishandledAbsentKey), (.absentIsEmpty, .mishandledAbsentKey),
+        (.absentIsNext, .mishandledAbsentKey),
+        (.keepsPointer, .mishandledBytes), (.cutsAtZero, .mishandledBytes), (.onlyInserts, .noOverwrite),
+        (.deleteStoresEmpty, .mishandledDelete), (.absentDeleteFails, .mishandledDelete),
+        (.ignoresCase, .inexactKeyComparison),
+        (.cutsKeys, .inexactKeyComparison), (.cutsValues, .truncatedValue), (.excludesStart, .wrongScanStart),
+        (.ignoresStart, .wrongScanStart),
+        (.signedOrder, .wrongScanOrder), (.insertionOrder, .wrongScanOrder), (.ignoresVisit, .ignoredScanStop),
         (.sharesBuffer, .sharedBuffer), (.truncatesOnOpen, .lostOnOpen), (.limitsBatches, .batchLimit),
         (.limitsScans, .scanLimit), (.dropsLongBatches, .batchLimit),
     ]

@@ -59,8 +59,8 @@ import Testing
         let directory = try TestDirectory()
         try FileManager.default.createSymbolicLink(
             atPath: "\(directory.path)/kv.sqlite3-wal", withDestinationPath: directory.path)
-        #expect(code { try SQLiteFiles.sync(directory.path) } == .foreign)
-        #expect(code { try SQLiteFiles.sync("\(directory.path)/nothing") } == .io)
+        #expect(code { try SQLiteFiles.syncLogAndDirectory(directory.path) } == .foreign)
+        #expect(code { try SQLiteFiles.syncLogAndDirectory("\(directory.path)/nothing") } == .io)
     }
 
     @Test(

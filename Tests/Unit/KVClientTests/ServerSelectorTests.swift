@@ -38,7 +38,7 @@ import Testing
         probing addresses: Set<ServerAddress> = [], sourceLocation: SourceLocation = #_sourceLocation
     ) {
         let now = start + .milliseconds(milliseconds)
-        let step = selector.step(
+        let step = selector.nextStep(
             .init(
                 key: key, requiresRecentResponse: requiresRecentResponse, startedAt: now,
                 probeWaitTimeout: .milliseconds(100)),

@@ -7,7 +7,8 @@ import Testing
     private func loaded(_ keys: [String]) -> ViewState {
         var state = ViewState(maximumBytes: 300, maximumTombstones: 2)
         state.apply(.reset(position: "0"))
-        state.apply(page: keys.map { Entry(key: $0, value: [], version: .zero, expiresAt: 1) }, isLast: true, after: 1)
+        state.apply(
+            page: keys.map { Entry(key: $0, value: [], version: .zero, expiresAt: 1) }, isLast: true, afterReset: 1)
         _ = state.beginStream()
         state.apply(.heartbeat(position: "0", isBehind: false))
         return state
@@ -116,7 +117,7 @@ private struct ViewWorld {
         if listing.next < Self.keys.count {
             let key = Self.keys[listing.next]
             let page = states[transactions.count][key].map { [Entry(key: key, value: [], version: $0)] } ?? []
-            view.apply(page: page, isLast: key == Self.keys.last, after: listing.reset)
+            view.apply(page: page, isLast: key == Self.keys.last, afterReset: listing.reset)
         }
         listing = (view.resetCount, listing.reset == view.resetCount ? listing.next + 1 : 0)
     }

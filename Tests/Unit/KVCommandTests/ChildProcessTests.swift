@@ -30,9 +30,9 @@ import Testing
             executable: "/bin/sh", arguments: ["-c", "trap '' TERM; echo ready; cat; exit 3"], onLine: lines.add)
         // Before the trap is set, the signal would terminate the shell.
         while lines.all.withLock({ $0.isEmpty }) { await Task.yield() }
-        child.stop()
+        child.closeInputAndTerminate()
         #expect(await child.termination == .status(3))
-        child.stop()
+        child.closeInputAndTerminate()
         child.forceKill()
     }
 

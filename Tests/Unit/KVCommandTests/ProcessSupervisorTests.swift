@@ -22,7 +22,7 @@ import Testing
         let processSupervisor = ProcessSupervisor(
             spec: ProcessSupervisor.ProcessSpec(
                 name: "worker1", arguments: ["-c", script], logPath: "\(directory)/log"),
-            executable: program, restartsOnFailure: true, wasHealthy: { wasHealthy },
+            executable: program, restartsOnFailure: true, wasEverHealthy: { wasHealthy },
             printLine: { if isEnough(program, $0) { told.finish() } })
         try await withThrowingTaskGroup(of: Void.self) { group in
             group.addTask {

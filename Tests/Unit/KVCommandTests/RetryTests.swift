@@ -72,7 +72,9 @@ import Testing
             try await SaveSnapshot.fetchCompletePage(clock.retrier(.seconds(30))) { throw failure }
         }
         await #expect(throws: failure) {
-            try await WritePurpose.restoring.run(at: Key("k"), clock.retrier(.seconds(60))) { throw failure }
+            try await WritePurpose.restoring.runWithRetries(key: Key("k"), clock.retrier(.seconds(60))) {
+                throw failure
+            }
         }
         #expect(clock.pauses == 0)
     }
@@ -83,7 +85,9 @@ import Testing
             CommandFailure(.noQuorum, "electing", isTransient: true),
             CommandFailure(.outcomeUnknown, "late", isTransient: true),
         ]
-        let outcome: String = try await WritePurpose.restoring.run(at: Key("k"), clock.retrier(.seconds(60))) {
+        let outcome: String = try await WritePurpose.restoring.runWithRetries(
+            key: Key("k"), clock.retrier(.seconds(60))
+        ) {
             if !failures.isEmpty { throw failures.removeFirst() }
             return "present"
         }
@@ -94,7 +98,7 @@ import Testing
     @Test func `a put that fails for a minute is reported with its key and the last failure's code`() async throws {
         let clock = Clock()
         let failure = await #expect(throws: CommandFailure.self) {
-            try await WritePurpose.restoring.run(at: Key("the key"), clock.retrier(.seconds(60))) {
+            try await WritePurpose.restoring.runWithRetries(key: Key("the key"), clock.retrier(.seconds(60))) {
                 throw CommandFailure(.outcomeUnknown, "late", isTransient: true)
             }
         }
@@ -106,7 +110,9 @@ import Testing
     @Test func `an import that runs out of time names the key and exits with status 1`() async throws {
         let clock = Clock()
         let failure = await #expect(throws: CommandFailure.self) {
-            try await WritePurpose.importing.run(at: Key("k"), clock.retrier(WritePurpose.importing.retryTimeout)) {
+            try await WritePurpose.importing.runWithRetries(
+                key: Key("k"), clock.retrier(WritePurpose.importing.retryTimeout)
+            ) {
                 throw CommandFailure(.outcomeUnknown, "late", isTransient: true)
             }
         }

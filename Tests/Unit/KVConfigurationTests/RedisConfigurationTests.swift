@@ -112,9 +112,9 @@ import Testing
 
     private static func joined(_ cluster: ClusterConfiguration) throws -> LimitsConfiguration {
         var joining = try JoinConfiguration(text: JoinConfiguration.template(of: cluster), source: "template")
-        joining.set(node: "name", to: "joined")
-        joining.set(node: "listen", to: "127.0.0.1:8009")
-        joining.set(node: "peer_listen", to: "127.0.0.1:9009")
+        joining.set(nodeField: "name", to: "joined")
+        joining.set(nodeField: "listen", to: "127.0.0.1:8009")
+        joining.set(nodeField: "peer_listen", to: "127.0.0.1:9009")
         joining.set(dataDirectory: "data/joined", securityDirectory: "security")
         return try Fixture.load(joining.text).nodes[0].limits
     }

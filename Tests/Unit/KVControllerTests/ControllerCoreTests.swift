@@ -51,10 +51,14 @@ import Testing
         var (admission, heartbeat) = (Admission(), cluster.heartbeat(0))
         (heartbeat.name, heartbeat.node) = ("new", NodeID(9))
         admission.offer(NodeID(9), to: heartbeat)
-        #expect(try admission.classify(heartbeat, view, isInvited: false, now: view.now) == .offerAccepted(NodeID(9)))
+        #expect(
+            try admission.classify(heartbeat, view, hasConfiguredInvitation: false, now: view.now)
+                == .offerAccepted(NodeID(9)))
         #expect(admission.checkInvariants(view.state) == ["the ID offered to new is in use or was never reserved"])
         heartbeat.incarnation += 1
-        #expect(try admission.classify(heartbeat, view, isInvited: false, now: view.now) == .needsNewID("it is new"))
+        #expect(
+            try admission.classify(heartbeat, view, hasConfiguredInvitation: false, now: view.now)
+                == .needsNewID("it is new"))
         #expect(admission.offeredID(to: heartbeat) == nil)
     }
 
@@ -66,7 +70,7 @@ import Testing
         heartbeat.mapEpoch = 9
         recovery.compareWithStoredState(heartbeat, as: .member, view, now: view.now, events: events)
         recovery.compareWithStoredState(cluster.heartbeat(0), as: .member, view, now: view.now, events: events)
-        #expect(recovery.need(view) == .outdatedDirectory(node: "worker1", theirs: 9, ours: 1))
+        #expect(recovery.need(view) == .outdatedDirectory(node: "worker1", nodeEpoch: 9, controllerEpoch: 1))
         #expect(events.eventLog.events.map(\.code) == ["recovery_needed"])
         recovery.complete()
         #expect(recovery.need(view) == nil)

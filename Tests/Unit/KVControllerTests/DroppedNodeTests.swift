@@ -39,7 +39,7 @@ import Testing
         #expect(reply.verdict == .refused && reply.isDropped == true && reply.node == heartbeat.node)
         let health = cluster.core.health()
         #expect(health.remarks.contains { $0.hasPrefix("The cluster has two continuations: worker2") })
-        #expect(health.advice?.contains { $0.when == .keepOtherBranch && $0.nodes == ["worker2"] } == true)
+        #expect(health.advice?.contains { $0.when == .keepOtherContinuation && $0.nodes == ["worker2"] } == true)
     }
 
     @Test mutating func `a recovery run on a dropped node produces only a status note`() throws {

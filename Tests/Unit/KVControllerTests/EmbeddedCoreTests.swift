@@ -60,7 +60,7 @@ private final class SharedRecords: SystemPartition, @unchecked Sendable {
 
     private func node(_ settings: ControllerSettings? = nil, mayCreateCluster: Bool = false) -> EmbeddedCore {
         EmbeddedCore(
-            name: four[0], settings: settings ?? cluster.fake.settings, mayCreateCluster: mayCreateCluster,
+            name: four[0], settings: settings ?? cluster.fake.settings, isFounder: mayCreateCluster,
             system: system,
             logger: FakeCluster.silent, clock: cluster.fake.clock.clock,
             transferLeadership: { [system] in system.transfers.append($0) },

@@ -70,7 +70,7 @@ import Testing
         try cluster.fake.stop("worker2", "worker3")
         try cluster.run(5_000)
         var plan = try cluster.recover(rehearsal)
-        #expect(PlanAdvice(plan, rehearsal).noteOnUnnamedNodes == nil)
+        #expect(PlanAdvice(plan, rehearsal).noteOnNodesListedByID == nil)
         plan.nodesToStop.append("node 7")
         let step = try #require(PlanAdvice(plan, rehearsal).stepsBeforeRecovery().last)
         #expect(step.nodes == ["worker2", "worker3"] && step.text.contains("node 7: a number is the former ID"))

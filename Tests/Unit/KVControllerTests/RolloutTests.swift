@@ -12,7 +12,7 @@ import Testing
     /// The response to a node, whose predecessor is restarted next.
     private func obstacle(_ index: Int) throws -> String? {
         var heartbeat = cluster.heartbeat(index)
-        heartbeat.rollout = Rollout(next: index == 0 ? nil : four[index - 1])
+        heartbeat.rollout = RolloutQuery(next: index == 0 ? nil : four[index - 1])
         return try #require(cluster.core.heartbeat(heartbeat).rollout).obstacle
     }
 
@@ -70,7 +70,7 @@ import Testing
     /// The response to a node that has started, if any other may be restarted next.
     private func obstacleInAnyOrder(_ index: Int) throws -> String? {
         var heartbeat = cluster.heartbeat(index)
-        heartbeat.rollout = Rollout(next: Rollout.anyNode)
+        heartbeat.rollout = RolloutQuery(next: RolloutQuery.anyNode)
         defer { _ = try? cluster.core.heartbeat(cluster.heartbeat(index)) }
         return try #require(cluster.core.heartbeat(heartbeat).rollout).obstacle
     }
@@ -91,7 +91,9 @@ import Testing
     }
 
     @Test(arguments: 1..<4) mutating func inAnUnorderedRolloutTheFirstNodeAfterAFullStopDoesNotWait(first: Int) throws {
-        for index in four.indices { cluster.fake.nodes[index].adjust = { $0.rollout = Rollout(next: Rollout.anyNode) } }
+        for index in four.indices {
+            cluster.fake.nodes[index].adjust = { $0.rollout = RolloutQuery(next: RolloutQuery.anyNode) }
+        }
         try lose(0)
         for index in 1..<4 { #expect(try obstacleInAnyOrder(index) == nil) }
         cluster.fake.nodes[first].adjust = { _ in }

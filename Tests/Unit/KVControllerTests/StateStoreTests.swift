@@ -36,14 +36,14 @@ import Testing
 
     @Test func onlyAFullStateReplacementIsSavedWhileCommitsAreRejected() throws {
         let store = try open()
-        store.rejectCommits { ControllerError(.unavailable, "outdated") }
+        store.setCommitVeto { ControllerError(.unavailable, "outdated") }
         #expect(throws: ControllerError.self) { try store.commit { _, _ in } }
         store.updateAndSaveLater { $0.name = "later" }
         store.flush()
         #expect(try open().state.name == "demo")
         var map = try CoreCluster().core.view.currentMap()
         map.epoch = 500
-        try store.replace(ControllerState(cluster: map.cluster, name: "recovered"), map: map)
+        try store.installRecovery(ControllerState(cluster: map.cluster, name: "recovered"), map: map)
         #expect(try open().clusterMap == map)
         #expect(try open().state.format == ClusterLevel.newest)
     }

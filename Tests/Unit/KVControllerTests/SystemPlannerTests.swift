@@ -15,7 +15,7 @@ import Testing
             var node = MovePlanner.Node(
                 id: NodeID(UInt32(index + 1)), zone: zones.isEmpty ? "" : zones[index],
                 condition: state == "l" ? .lost : state == "d" ? .down : .up, isDraining: state == "e")
-            node.isZoneIsolated = isolates
+            node.requiresDistinctZone = isolates
             return node
         }
         let leader = Heartbeat.Leading(

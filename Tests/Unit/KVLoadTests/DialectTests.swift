@@ -16,7 +16,7 @@ import Testing
     private func request(_ dialect: some LoadDialect, _ operation: LoadOperation, _ number: Int = 42) -> String {
         var buffer = ByteBuffer()
         var random = BenchRandom(seed: 1)
-        dialect.write(operation, number, into: &buffer, random: &random)
+        dialect.encodeRequest(operation, number, into: &buffer, random: &random)
         return String(buffer: buffer)
     }
 
@@ -52,7 +52,7 @@ import Testing
         #expect(request(dialect, .scan).contains("&prefix=bench/0000000000 HTTP/1.1"))
         var buffer = ByteBuffer()
         var random = BenchRandom(seed: 1)
-        dialect.writeConditionally(1, version: Array("\"7\"".utf8), into: &buffer, random: &random)
+        dialect.encodeConditionalWrite(1, version: Array("\"7\"".utf8), into: &buffer, random: &random)
         #expect(String(buffer: buffer).contains("\r\nIf-Match: \"7\"\r\n"))
     }
 
@@ -89,10 +89,10 @@ import Testing
         for body in [#"{"keys":[],\#(rest):[]}"#, #"{"keys":[{"key":"k"}],\#(rest):[3]}"#, "{}"] {
             #expect(try isWrong(parseResponse(dialect, http("200 OK", body), scan)), "\(body)")
         }
-        let modify = LoadRequestContext(operation: .modify)
+        let modify = LoadRequestContext(operation: .readModifyWrite)
         let found = try parseResponse(dialect, http("200 OK", #"{"value":"12345"}"#, "ETag: \"3-9\"\r\n"), modify)
         #expect(found == LoadResponse(outcome: .succeeded, version: Array("\"3-9\"".utf8)))
-        let conditional = LoadRequestContext(operation: .modify, isConditional: true)
+        let conditional = LoadRequestContext(operation: .readModifyWrite, isConditional: true)
         #expect(try parseResponse(dialect, http("412 X", "{}"), conditional).outcome == .conflict)
     }
 
@@ -106,7 +106,7 @@ import Testing
             try parseResponse(dialect, http("200 OK", #"{"header":{},"kvs":[{"value":"MTIzNDU="}]}"#), read).outcome
                 == .succeeded)
         #expect(try parseResponse(dialect, http("200 OK", #"{"header":{}}"#), read).outcome == .missing)
-        let modify = LoadRequestContext(operation: .modify, checksContent: true)
+        let modify = LoadRequestContext(operation: .readModifyWrite, checksContent: true)
         for value in ["MTIzNA==", "MTIzNDU2Nzg=", ""] {
             let body = #"{"header":{"revision":"1"},"kvs":[{"key":"a","mod_revision":"3","value":"\#(value)"}]}"#
             for question in [read, modify] {
@@ -118,13 +118,13 @@ import Testing
             try parseResponse(dialect, http("200 OK", #"{"header":{},"kvs":[{"key":"a"}]}"#), scan).outcome
                 == .succeeded)
         #expect(try isWrong(parseResponse(dialect, http("200 OK", #"{"header":{}}"#), scan)))
-        let swap = LoadRequestContext(operation: .modify, isConditional: true, checksContent: true)
+        let swap = LoadRequestContext(operation: .readModifyWrite, isConditional: true, checksContent: true)
         #expect(try isWrong(parseResponse(dialect, http("200 OK", "{}"), swap)))
         let chunked = "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n"
         let pieces = "9\r\n{\"kvs\":[{\r\n1C;x=y\r\n\"mod_revision\":\"17\",\"v\":1}]}\r\n0\r\n\r\n"
-        let found = try parseResponse(dialect, chunked + pieces, LoadRequestContext(operation: .modify))
+        let found = try parseResponse(dialect, chunked + pieces, LoadRequestContext(operation: .readModifyWrite))
         #expect(found == LoadResponse(outcome: .succeeded, version: Array("17".utf8)))
-        let conditional = LoadRequestContext(operation: .modify, isConditional: true)
+        let conditional = LoadRequestContext(operation: .readModifyWrite, isConditional: true)
         #expect(try parseResponse(dialect, http("200 OK", #"{"succeeded":true}"#), conditional).outcome == .succeeded)
         #expect(try parseResponse(dialect, http("200 OK", #"{"header":{}}"#), conditional).outcome == .conflict)
     }

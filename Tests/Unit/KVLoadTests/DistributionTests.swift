@@ -5,8 +5,8 @@ import Testing
 
 @Suite struct DistributionTests {
     private func draw(_ distribution: LoadDistribution, records: Int, count: Int, inserted: [Int] = []) -> [Int] {
-        let ranks = RecordChooser.zipfRanks(distribution, records: records)
-        var chooser = RecordChooser(distribution, recordCount: records, ranks: ranks, seed: 7, first: 0)
+        let ranks = RecordChooser.makeRankGenerator(distribution, recordCount: records)
+        var chooser = RecordChooser(distribution, recordCount: records, rankGenerator: ranks, seed: 7, first: 0)
         return (0..<count).map { _ in chooser.next(inserted: inserted) }
     }
 
@@ -31,7 +31,7 @@ import Testing
     /// Checks the ranks themselves: 1 / (k + 1)^0.99 over 1,000 records gives the first record 12.8%, and the first ten
     /// 38%.
     @Test func `ranks are zipfian`() {
-        let ranks = ZipfRanks(count: 1_000)
+        let ranks = ZipfRankGenerator(count: 1_000)
         var random = BenchRandom(seed: 3)
         var first = 0
         var ten = 0
@@ -77,8 +77,8 @@ import Testing
     @Test(arguments: LoadDistribution.allCases)
     func `the only record that a server holds is always chosen`(distribution: LoadDistribution) {
         for held in 0..<10 {
-            let ranks = RecordChooser.zipfRanks(distribution, records: 10)
-            var chooser = RecordChooser(distribution, recordCount: 10, ranks: ranks, seed: 7, first: 0)
+            let ranks = RecordChooser.makeRankGenerator(distribution, recordCount: 10)
+            var chooser = RecordChooser(distribution, recordCount: 10, rankGenerator: ranks, seed: 7, first: 0)
             for _ in 0..<5 { #expect(chooser.next(inserted: []) { $0 == held } == held) }
         }
     }

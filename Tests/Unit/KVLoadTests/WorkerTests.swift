@@ -23,7 +23,8 @@ import Testing
             LoadServerRecords(slots: nil, keys: LoadKeys(prefix: plan.prefix))
         }
         let worker = LoadWorker(
-            plan, index: 0, loop: MultiThreadedEventLoopGroup.singleton.next(), serverRecords: serverRecords, ranks: nil
+            plan, index: 0, loop: MultiThreadedEventLoopGroup.singleton.next(), serverRecords: serverRecords,
+            rankGenerator: nil
         ) { KVDialect(plan, endpoint: plan.endpoints[$0]) }
         try await worker.loop.flatSubmit { worker.connect(Array(0..<connections)) }.get()
         return worker
@@ -91,7 +92,7 @@ import Testing
             }.get()
         }
         #expect(tally.failures.keys.contains { $0.hasSuffix("for 1 s") }, "\(tally.failures)")
-        #expect(tally.latency.count == 0)
+        #expect(tally.combinedLatency.count == 0)
     }
 
     @Test func `percentiles that fall among unsent operations are reported as not sent`() async throws {
@@ -103,8 +104,8 @@ import Testing
             plan.rate = 100
             return try await LoadRun.perform(plan) { _ in }
         }
-        #expect(result.tally.latency.count <= 20)
-        #expect(Int(result.tally.latency.count) + result.tally.failedCount + result.tally.neverSentCount == 100)
+        #expect(result.tally.combinedLatency.count <= 20)
+        #expect(Int(result.tally.combinedLatency.count) + result.tally.failedCount + result.tally.neverSentCount == 100)
         let json = try JSONSerialization.jsonObject(with: LoadReport(result).json()) as? [String: Any]
         #expect((json?["latency_ns"] as? [String: Any])?["p50"] is NSNull)
         let row = try #require(LoadReport(result).rows.last)

@@ -27,10 +27,10 @@ import Testing
                     var bytes = [UInt8](repeating: neighbour, count: 8)
                     bytes[place] = byte
                     let text = eight(bytes)
-                    #expect((text.below(0x20) != 0) == bytes.contains { $0 < 0x20 })
-                    #expect((text.equal(to: 0x22) != 0) == bytes.contains(0x22))
+                    #expect((text.maskBelow(0x20) != 0) == bytes.contains { $0 < 0x20 })
+                    #expect((text.maskEqual(to: 0x22) != 0) == bytes.contains(0x22))
                     #expect((text.nonASCII != 0) == bytes.contains { $0 > 127 })
-                    #expect((text.delOrNonASCII != 0) == bytes.contains { $0 >= 127 })
+                    #expect((text.maskDELOrNonASCII != 0) == bytes.contains { $0 >= 127 })
                 }
             }
         }

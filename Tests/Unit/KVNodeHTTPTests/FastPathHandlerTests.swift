@@ -49,11 +49,11 @@ import Testing
         let guardian = ConnectionGuard(
             serverState, encoderContext: try pipeline.context(handlerType: HTTPResponseEncoder.self))
         try pipeline.addHandler(guardian)
-        let route = Route("/kv/*", label: "kv", access: .unauthenticated, inputs: RouteInputs.keyRoute) {
+        let route = Route("/kv/*", label: "kv", access: .unauthenticated, inputs: RouteInputs.singleKeyRoute) {
             throw Problem.notFound(path: $0.path)
         }
         handler = FastPathHandler(
-            [FastRoute(route: route, fastPath: responder, labelIndex: 0)], connection: guardian,
+            [FastRoute(route: route, fastPath: responder, metricsLabelIndex: 0)], connection: guardian,
             serverState: serverState)
         try pipeline.addHandler(handler, position: .before(parser))
         try channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 1)).wait()
@@ -135,7 +135,7 @@ import Testing
         let bodies = [100, 10, 0, 5_000, 100, 600, 100].enumerated().map { String(repeating: "\($0)", count: $1) }
         let responses = bodies.map {
             encoder.encode(
-                PreparedResponse(.ok, body: Array($0.utf8)), requestID: "r", isHead: false, shouldClose: false)
+                PreparedResponse(.ok, body: Array($0.utf8)), requestID: "r", omitsBody: false, shouldClose: false)
         }
         #expect(responses.map { String(buffer: $0).components(separatedBy: "\r\n\r\n")[1...].joined() } == bodies)
     }
@@ -145,7 +145,7 @@ import Testing
         func written(_ leader: String) -> String {
             var bytes = ByteSink(capacity: 0)
             PreparedResponse(.ok, leader: leader).write(
-                to: &bytes, commonHeaderLines: [], requestID: "r", isHead: false, shouldClose: false)
+                to: &bytes, commonHeaderLines: [], requestID: "r", omitsBody: false, shouldClose: false)
             return String(decoding: bytes.finish(), as: UTF8.self)
         }
         #expect(written(leader) == "HTTP/1.1 200 OK\r\nContent-Length: 0\r\nX-Request-Id: r\r\n\r\n")

@@ -90,16 +90,16 @@ final class ScriptedNode: NodeService {
             let matching = script.keys.sorted().filter { key in
                 key.hasPrefix(request.prefix) && request.after.map { $0 < key } ?? true
             }
-            if let reach = script.emptyPagesUpTo.first, request.after.map({ $0 < reach }) ?? true {
+            if let resumeAfter = script.emptyPagesUpTo.first, request.after.map({ $0 < resumeAfter }) ?? true {
                 script.emptyPagesUpTo.removeFirst()
-                return ListReply(entries: [], reach: reach, incomplete: [])
+                return ListReply(entries: [], resumeAfter: resumeAfter, incomplete: [])
             }
             let page = matching.prefix(request.limit).map { key in
                 let value = script.listedValue ?? key.bytes
                 return ListReply.Entry(key: key, record: Record(key: key, version: .one, value: value))
             }
-            let reach = matching.count > page.count ? page.last?.key : nil
-            return ListReply(entries: page, reach: reach, incomplete: script.incomplete)
+            let resumeAfter = matching.count > page.count ? page.last?.key : nil
+            return ListReply(entries: page, resumeAfter: resumeAfter, incomplete: script.incomplete)
         }
     }
 

@@ -15,19 +15,20 @@ import Testing
 
     @Test func `only the controller of the node's own cluster is trusted`() {
         let trust = ControllerTrust()
-        #expect(trust.distrustReason(for: reply(cluster: 8), cluster: 7, epoch: 5) == .otherCluster(8))
-        #expect(trust.distrustReason(for: reply(.welcome, cluster: 8), cluster: 7, epoch: 5) == .otherCluster(8))
-        #expect(trust.distrustReason(for: reply(), cluster: 7, epoch: 5) == nil)
-        #expect(trust.distrustReason(for: reply(.newIdentity, cluster: 8), cluster: 0, epoch: 0) == nil)
+        #expect(trust.distrustReason(for: reply(cluster: 8), cluster: 7, minimumEpoch: 5) == .otherCluster(8))
+        #expect(trust.distrustReason(for: reply(.welcome, cluster: 8), cluster: 7, minimumEpoch: 5) == .otherCluster(8))
+        #expect(trust.distrustReason(for: reply(), cluster: 7, minimumEpoch: 5) == nil)
+        #expect(trust.distrustReason(for: reply(.newIdentity, cluster: 8), cluster: 0, minimumEpoch: 0) == nil)
     }
 
     @Test func `a controller with an older map can neither reject nor replace a node`() {
         let trust = ControllerTrust()
-        #expect(trust.distrustReason(for: reply(mapEpoch: 4), cluster: 7, epoch: 5) == .outdatedMap(4))
-        #expect(trust.distrustReason(for: reply(.newIdentity, mapEpoch: 0), cluster: 7, epoch: 5) == .outdatedMap(0))
-        #expect(trust.distrustReason(for: reply(.welcome, mapEpoch: 4), cluster: 7, epoch: 5) == nil)
+        #expect(trust.distrustReason(for: reply(mapEpoch: 4), cluster: 7, minimumEpoch: 5) == .outdatedMap(4))
+        #expect(
+            trust.distrustReason(for: reply(.newIdentity, mapEpoch: 0), cluster: 7, minimumEpoch: 5) == .outdatedMap(0))
+        #expect(trust.distrustReason(for: reply(.welcome, mapEpoch: 4), cluster: 7, minimumEpoch: 5) == nil)
         // A controller of the previous release does not report its epoch.
-        #expect(trust.distrustReason(for: reply(mapEpoch: nil), cluster: 7, epoch: 5) == nil)
+        #expect(trust.distrustReason(for: reply(mapEpoch: nil), cluster: 7, minimumEpoch: 5) == nil)
     }
 
     @Test func `a restarted controller is trusted immediately, two alternating ones are not`() {
@@ -36,7 +37,7 @@ import Testing
         trust.recordResponse(2, now: 500)
         #expect(!trust.hasTwoControllers)
         trust.recordResponse(1, now: 1_000)
-        #expect(trust.distrustReason(for: reply(.welcome), cluster: 7, epoch: 5) == .twoControllers)
+        #expect(trust.distrustReason(for: reply(.welcome), cluster: 7, minimumEpoch: 5) == .twoControllers)
         // The second controller was stopped. Five seconds after its last response, the first is trusted again.
         for now in stride(from: UInt64(1_500), to: 5_500, by: 500) {
             trust.recordResponse(1, now: now)

@@ -128,7 +128,7 @@ import Testing
         let page = await members[2].node.list(request)
         #expect(!page.incomplete.isEmpty)
         #expect(page.entries.isEmpty)
-        #expect(page.reach == (try Key("key163")), "the next page goes on behind the last that was looked at")
+        #expect(page.resumeAfter == (try Key("key163")), "the next page goes on behind the last that was looked at")
         let found = await members[2].node.status().counters.first { $0.name == "scrub_damaged" }?.value
         #expect(found == 64)
         try await cluster.end(members)

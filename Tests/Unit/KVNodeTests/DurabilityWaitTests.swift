@@ -87,7 +87,7 @@ import Testing
                 core.turn([])
                 return lines.all.withLock { $0.contains { $0.hasPrefix("journal sync stalled") } }
             }
-            core.turn([.storage(.durable(storage.appended))])
+            core.turn([.storage(.durable(storage.appendedPosition))])
             try await eventually("the log tells of its end") {
                 core.turn([])
                 return lines.all.withLock { $0.last == "journal sync resumed" }

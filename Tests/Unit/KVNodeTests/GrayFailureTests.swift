@@ -18,13 +18,13 @@ import Testing
     }
 
     @Test func hungSyncMakesANodeUnready() {
-        #expect(StorageHealth(syncMilliseconds: 4_999).conditions.isEmpty)
+        #expect(StorageHealth(syncWaitMilliseconds: 4_999).conditions.isEmpty)
         var watch = JournalStallDetector()
         _ = watch.check(appended: 1, durable: 1, now: 1_000)
         for now in stride(from: 1_050 as UInt64, through: 8_000, by: 50) {
             _ = watch.check(appended: 2, durable: 1, now: now)
         }
-        let health = StorageHealth(syncMilliseconds: watch.stalledMilliseconds)
+        let health = StorageHealth(syncWaitMilliseconds: watch.stalledMilliseconds)
         #expect(!health.isReady)
         #expect(health.conditions.map(\.code) == [.diskStalled])
         #expect(health.conditions.first?.milliseconds == 7_000)
@@ -33,7 +33,7 @@ import Testing
     }
 
     @Test(arguments: [false, true]) func hungFlushMakesANodeUnreadyOnceItsBufferIsFull(isFull: Bool) {
-        let health = StorageHealth(flushMilliseconds: 6_000, isBufferFull: isFull)
+        let health = StorageHealth(hungFlushMilliseconds: 6_000, isBufferFull: isFull)
         #expect(health.conditions.map(\.code) == [.flushStalled])
         #expect(health.isReady != isFull)
     }

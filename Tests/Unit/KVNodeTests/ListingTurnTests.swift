@@ -23,10 +23,10 @@ import Testing
         }
         let request = { ListRequest(keysWith: [], after: $0, limit: 1_000) }
         let first = try #require(node.core.reads.listBlocking(SteppedCore.partition, request(nil), liveAt: 0))
-        let reach = try #require(first.reach)
-        let second = try #require(node.core.reads.listBlocking(SteppedCore.partition, request(reach), liveAt: 0))
+        let resumeAfter = try #require(first.resumeAfter)
+        let second = try #require(node.core.reads.listBlocking(SteppedCore.partition, request(resumeAfter), liveAt: 0))
         #expect(first.keys + second.keys == kept)
-        #expect(second.reach == nil)
+        #expect(second.resumeAfter == nil)
     }
 
     @Test(arguments: [1, 256]) func `a key scan examines no more than it is charged for`(limit: Int) throws {
@@ -38,7 +38,7 @@ import Testing
         }
         let page = node.core.reads.listBlocking(
             SteppedCore.partition, ListRequest(keysWith: [], after: nil, limit: limit), liveAt: 0)
-        #expect(try page?.reach == Key("key\(10_000 + KeyScan.maximumEntries(forLimit: limit))"))
+        #expect(try page?.resumeAfter == Key("key\(10_000 + KeyScan.maximumEntries(forLimit: limit))"))
     }
 
     @Test func `slow pages are spread over event loop turns, in order`() throws {

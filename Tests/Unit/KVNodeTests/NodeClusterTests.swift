@@ -154,7 +154,7 @@ import Testing
             #expect(page.entries.reduce(0) { $0 + ($1.record.value?.count ?? 0) } <= PageLimits.maximumValueBytes)
             seen += page.entries.map(\.key.description)
             pages += 1
-            after = page.reach
+            after = page.resumeAfter
         } while after != nil && pages < 20
         #expect(seen == (0..<9).map { "large\($0)" })
         #expect(pages >= 3)

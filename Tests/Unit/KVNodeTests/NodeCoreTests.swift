@@ -172,7 +172,7 @@ import Testing
             PendingOperation(
                 partition: PartitionID(0), operation: operation, begunAt: 0, deadline: .max,
                 origin: .peer(NodeID(2), id: 1), stage: .inStateMachine
-            ).outcomeForPeer(outcome, level: 7, isCongested: isCongested)
+            ).outcomeForPeer(outcome, clusterLevel: 7, isCongested: isCongested)
         }
         let large = Outcome.value(record(key, [UInt8](repeating: 1, count: 20_000)))
         #expect(sent(large, of: .get(key)) == large)
@@ -204,7 +204,7 @@ import Testing
             #expect(core.cluster.adopt(.of(Array(repeating: members, count: Self.partitions))))
             let key = key(0, of: PartitionID(0))
             let put = Operation.put(key, value: [1], expiresAt: 0, .none)
-            for peer in [NodeID(2), NodeID(3)] { _ = core.peers.connect(peer, now: 0) }
+            for peer in [NodeID(2), NodeID(3)] { _ = core.peers.recordConnection(peer, now: 0) }
             core.disk.recordFullPeer(NodeID(2))
             #expect(core.disk.admit(put, in: PartitionID(0), membership: members) == .accept)
             core.disk.recordFullPeer(NodeID(3))
@@ -225,7 +225,7 @@ import Testing
             let members = Membership(initial: [NodeID(1), NodeID(2), NodeID(3)])
             #expect(core.cluster.adopt(.of(Array(repeating: members, count: Self.partitions))))
             core.replicas.step(partition, .membership(members))
-            for peer in [NodeID(2), NodeID(3)] { _ = core.peers.connect(peer, now: core.context.now) }
+            for peer in [NodeID(2), NodeID(3)] { _ = core.peers.recordConnection(peer, now: core.context.now) }
             turn { core.replicas[partition]?.machine.isSynced != true }
             let (key, deadline) = (key(0, of: partition), core.context.now + 60_000)
             let put = Operation.put(key, value: [1], expiresAt: 0, .none)
@@ -278,7 +278,9 @@ import Testing
             }
             let given = NodeIdentity(cluster: 7, node: NodeID(9), name: "worker1", incarnation: 5, boot: 1)
             core.turn([.perform { $0?.adopt(given) }])
-            while core.context.storage.durable < core.context.storage.appended, core.context.storage.failure == nil {
+            while core.context.storage.durablePosition < core.context.storage.appendedPosition,
+                core.context.storage.failure == nil
+            {
                 core.turn(events.take().map { .storage($0) })
             }
             var identities: [UInt64] = []
@@ -286,10 +288,11 @@ import Testing
             // Each partition was also wiped when this node joined it, before anything was put there.
             var wipes: [UInt64] = []
             _ = try JournalRecovery(
-                files: directory.journal, directoryID: directory.identity, segmentBytes: Self.segmentBytes, applied: 0
+                files: directory.journal, directoryID: directory.identity, segmentBytes: Self.segmentBytes,
+                flushedPosition: 0
             ) { position, entry throws(StorageError) in
                 switch entry {
-                case .node(ClusterState.identityMetadataKey, _): identities.append(position)
+                case .nodeMetadata(ClusterState.identityMetadataKey, _): identities.append(position)
                 case .put: lastPut = position
                 case .wipe: wipes.append(position)
                 default: break
@@ -335,14 +338,14 @@ import Testing
             let live = key(99_999, of: partition)
             core.context.storage.put(partition, live, record(live, [1]), replacing: nil)
             let request = ListRequest(prefix: [], after: nil, limit: 10, values: true, localOnly: true)
-            let first = PageMerge([partition], request, storage: core.context.storage, wall: 0, mayBlock: true)
+            let first = PageMerge([partition], request, storage: core.context.storage, wallTime: 0, mayBlock: true)
             #expect(first.entries.isEmpty)
-            #expect(first.reach == key(10_000 + PageLimits.maximumExaminedEntries - 1, of: partition))
+            #expect(first.resumeAfter == key(10_000 + PageLimits.maximumExaminedEntries - 1, of: partition))
             var rest = request
-            rest.after = first.reach
-            let second = PageMerge([partition], rest, storage: core.context.storage, wall: 0, mayBlock: true)
+            rest.after = first.resumeAfter
+            let second = PageMerge([partition], rest, storage: core.context.storage, wallTime: 0, mayBlock: true)
             #expect(second.entries.map(\.key) == [live])
-            #expect(second.reach == nil)
+            #expect(second.resumeAfter == nil)
         }
     }
 }

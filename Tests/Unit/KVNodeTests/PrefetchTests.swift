@@ -45,7 +45,7 @@ import Testing
         view.beginFlush()
         if view.flushing.partitions[0].isWiped { try backend.apply([.wipe(partition)]) }
         for item in view.flushing.partitions[0].sorted() {
-            switch item.value {
+            switch item.entry {
             case .record(let record): try backend.apply([.put(partition, item.key.key, record)])
             case .purged: try backend.apply([.purge(partition, item.key.key)])
             }
@@ -116,7 +116,7 @@ import Testing
                 guard let page = try view.scanStepIfReady(request, readAhead: draw(10)) else { continue }
                 let expected = model.keys.sorted().filter { $0.bytes.starts(with: prefix) }
                     .filter { key in after.map { $0 < key } ?? true }.filter { key in
-                        page.reach.map { key <= $0 } ?? true
+                        page.resumeAfter.map { key <= $0 } ?? true
                     }
                 #expect(page.entries.map(\.record?.version.sequence) == expected.map { model[$0] })
                 served += 1

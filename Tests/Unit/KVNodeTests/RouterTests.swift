@@ -71,8 +71,8 @@ extension ClusterMap {
         view.role = .leader
         #expect([route(1, write), route(2, write)] == [.local, .local])
         router.setStage(1, isPrefetching: true)
-        #expect(router.expire(1, in: view)?.outcome == .rejected(.timeout))
-        #expect(router.expire(2, in: view)?.outcome == .unknown(acked: 0, required: 2))
+        #expect(router.timeOut(1, in: view)?.outcome == .rejected(.timeout))
+        #expect(router.timeOut(2, in: view)?.outcome == .unknown(acked: 0, required: 2))
     }
 
     @Test func requestIDsOfARestartedNodeAreNew() {

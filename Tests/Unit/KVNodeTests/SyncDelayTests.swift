@@ -49,6 +49,6 @@ import Testing
         }
         #expect(node.storage.journal.metrics.syncCount - before == syncs)
         node.run()
-        #expect(node.storage.durable == node.storage.appended)
+        #expect(node.storage.durablePosition == node.storage.appendedPosition)
     }
 }

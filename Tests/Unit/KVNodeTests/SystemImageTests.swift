@@ -36,7 +36,7 @@ import Testing
                 image.put(key, record(bytes: bytes), in: storage)
                 #expect(try SystemImage(from: storage, isExpected: true).records == [key: record(bytes: bytes)])
             }
-            #expect(try storage.node("system_0_1_5") == nil)
+            #expect(try storage.nodeMetadata("system_0_1_5") == nil)
             let state = PartitionState(membership: Membership(initial: [NodeID(1)]), promised: .zero, purgeEpoch: 0)
             image.wipe(keeping: state, in: storage)
             let wiped = try SystemImage(from: storage, isExpected: true)
@@ -49,7 +49,7 @@ import Testing
         try withStorage { storage in
             var image = SystemImage()
             image.put(key, record(bytes: 100), in: storage)
-            var bytes = try #require(try storage.node(name))
+            var bytes = try #require(try storage.nodeMetadata(name))
             bytes[30] ^= 1
             storage.saveNodeMetadata(name, isLost ? nil : bytes)
             let error = #expect(throws: StorageError.self) { try SystemImage(from: storage, isExpected: true) }

@@ -53,7 +53,7 @@ private struct NoLinks: PeerLinks {
     storage.put(partition, key, Record(key: key, version: version, value: nil), replacing: nil)
     try await eventually("the record is flushed") {
         mailbox.take(core.turn)
-        return storage.flushedPosition == storage.appended
+        return storage.flushedPosition == storage.appendedPosition
     }
     var scrubber = Scrubber(
         backend, partitions: 1, firstPartition: 0, seed: 1,

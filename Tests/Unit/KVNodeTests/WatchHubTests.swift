@@ -7,8 +7,8 @@ import Testing
     @Test(arguments: 0..<40 as Range<UInt64>)
     func `watchers that join, lag and leave get every change once or a reset`(seed: UInt64) {
         let limits = WatchHub.Limits(
-            maximumExactFeeds: [1, 3, 128][Int(seed % 3)], queueBytes: 2_000,
-            totalBytes: seed % 5 == 0 ? 4_000 : 1 << 30,
+            maximumExactFeeds: [1, 3, 128][Int(seed % 3)], maximumQueueBytes: 2_000,
+            maximumTotalBytes: seed % 5 == 0 ? 4_000 : 1 << 30,
             catchUpPollsPerLeader: 2, watchersPerTurn: 8)
         let world = WatchWorld(seed: seed, partitions: 4, limits: limits)
         let mayLose = seed % 2 == 1
@@ -48,7 +48,7 @@ import Testing
         for client in world.clients.values {
             #expect(world.isCurrent(client), "\(client.id)")
             // Each partition's first position can cause a reset.
-            #expect(mayLose || client.resets <= client.scope.partitions(of: 4).count)
+            #expect(mayLose || client.resets <= client.scope.partitions(outOf: 4).count)
             world.close(client)
         }
         #expect(world.hub.feedCount == 0 && world.hub.memory.bytes == 0)

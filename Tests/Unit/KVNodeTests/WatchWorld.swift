@@ -69,7 +69,7 @@ final class WatchWorld: WatchRoutes {
         (isLossy && random.below(4) == 0 ? random.below(3) : leaders[partition]).map { NodeID(UInt32($0)) }
     }
 
-    func lacksLink(toReplicaOf partition: Int) -> Bool { false }
+    func isDisconnected(fromReplicaOf partition: Int) -> Bool { false }
     func invalidateLeader(_ node: NodeID, in partition: PartitionID) {}
 
     @discardableResult
@@ -158,7 +158,7 @@ final class WatchWorld: WatchRoutes {
         client.busyUntil = now + (isLossy && random.below(8) == 0 ? random.below(1_500) : 0)
         client.beganWithReset = client.beganWithReset ?? delivery.finalReport.isReset
         client.isBehind = delivery.finalReport.isBehind
-        for index in client.scope.partitions(of: logs.count) where !client.isBehind && !echoes {
+        for index in client.scope.partitions(outOf: logs.count) where !client.isBehind && !echoes {
             if delivery.finalReport.cursor.versions[index] ?? .zero < Self.version(client.committed[index]) {
                 problems.append("\(client.id) is current without the changes from before it connected")
             }
@@ -180,7 +180,7 @@ final class WatchWorld: WatchRoutes {
             client.received = []
             return
         }
-        for index in client.scope.partitions(of: logs.count) {
+        for index in client.scope.partitions(outOf: logs.count) {
             let (from, to) = (client.cursor.versions[index], delivery.finalReport.cursor.versions[index])
             guard from != to else { continue }
             guard let from, let to, from < to else { return problems.append("\(client.id) jumped without a reset") }
@@ -197,7 +197,7 @@ final class WatchWorld: WatchRoutes {
 
     func isCurrent(_ client: Client) -> Bool {
         !client.isBehind && client.received.isEmpty
-            && client.scope.partitions(of: logs.count).allSatisfy {
+            && client.scope.partitions(outOf: logs.count).allSatisfy {
                 client.cursor.versions[$0] == Self.version(logs[$0].count)
             }
     }

@@ -51,8 +51,8 @@ import Testing
     }
 
     @Test func simultaneousFailuresRaiseTheAlarmOnce() {
-        var alarm = LossAlarm(windowMilliseconds: 1000)
-        func loss(_ node: Int, _ since: Int) -> LossAlarm.FailedNode {
+        var alarm = MassFailureAlarm(windowMilliseconds: 1000)
+        func loss(_ node: Int, _ since: Int) -> MassFailureAlarm.FailedNode {
             .init(node: NodeID(UInt32(node)), failedAt: since)
         }
         #expect(alarm.step(downNodes: [loss(1, 0)], nodeCount: 4) == nil)
@@ -63,17 +63,19 @@ import Testing
     }
 
     @Test func failuresFarApartAreNotSimultaneous() {
-        var alarm = LossAlarm(windowMilliseconds: 1000)
+        var alarm = MassFailureAlarm(windowMilliseconds: 1000)
         let losses = [
-            LossAlarm.FailedNode(node: NodeID(1), failedAt: 0), LossAlarm.FailedNode(node: NodeID(2), failedAt: 1001),
+            MassFailureAlarm.FailedNode(node: NodeID(1), failedAt: 0),
+            MassFailureAlarm.FailedNode(node: NodeID(2), failedAt: 1001),
         ]
         #expect(alarm.step(downNodes: losses, nodeCount: 4) == nil)
     }
 
     @Test func anAcknowledgedFailureDoesNotRaiseTheAlarmAgain() {
-        var alarm = LossAlarm()
+        var alarm = MassFailureAlarm()
         let losses = [
-            LossAlarm.FailedNode(node: NodeID(1), failedAt: 0), LossAlarm.FailedNode(node: NodeID(2), failedAt: 0),
+            MassFailureAlarm.FailedNode(node: NodeID(1), failedAt: 0),
+            MassFailureAlarm.FailedNode(node: NodeID(2), failedAt: 0),
         ]
         _ = alarm.step(downNodes: losses, nodeCount: 4)
         let acknowledgements = [alarm.acknowledge(), alarm.acknowledge()]

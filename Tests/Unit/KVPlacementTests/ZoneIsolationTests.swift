@@ -21,7 +21,7 @@ import Testing
                 id: NodeID(number), zone: zone(number),
                 condition: lost.contains(number) ? .lost : full.contains(number) ? .suspect : .up,
                 isDraining: draining.contains(number))
-            node.isZoneIsolated = true
+            node.requiresDistinctZone = true
             return node
         }
         var input = MovePlanner.Input(
@@ -62,7 +62,7 @@ import Testing
     @Test func replicasThatShareAZoneAreSeparatedWithoutShrinkingTheSetOrSharingAnotherZone() {
         let crowded: [[NodeID]] = Array(repeating: ids([1, 2, 3]), count: 4)
         let separated = Assignment.balanced(crowded, nodes: nodes(6), replicas: 3)
-        #expect(!separated.contains(where: ZoneIsolation(nodes(6)).hasSharedZone))
+        #expect(!separated.contains(where: ZoneIsolation(nodes(6)).hasMembersInSameZone))
         let kept = Assignment.balanced(crowded, nodes: nodes(4), replicas: 3)
         #expect(kept.allSatisfy { $0.count == 3 && Set($0).isSuperset(of: ids([1, 2])) })
         #expect(step(from: [1, 2, 3], lost: [1, 5, 6]) == nil)

@@ -16,15 +16,16 @@ import Testing
     ) throws {
         let (previous, quorum) = (Array(ids(1, 2, 3).prefix(count)), ReplicationPolicy.standard.quorum)
         let membership = move(from: previous, to: ids(1, 4, 5), previousQuorum: quorum)
-        let next = try #require(membership.withoutAddedMembers([NodeID(4)]))
+        let next = try #require(membership.withoutFullAddedMembers([NodeID(4)]))
         #expect(next.members == previous && !next.isJoint && next.quorum == quorum && next.epoch == 3)
-        #expect(membership.withoutAddedMembers([NodeID(1)]) == nil)
+        #expect(membership.withoutFullAddedMembers([NodeID(1)]) == nil)
     }
 
     @Test func `a recovery continues without a full node if a remaining member has the data`() throws {
         let membership = move(from: ids(1), to: ids(1, 4, 5), previousQuorum: .recovery)
-        let next = try #require(membership.withoutAddedMembers([NodeID(4)]))
+        let next = try #require(membership.withoutFullAddedMembers([NodeID(4)]))
         #expect(next.members == ids(1, 5) && next.previous == ids(1) && next.previousQuorum == .recovery)
-        #expect(move(from: ids(1), to: ids(4, 5), previousQuorum: .recovery).withoutAddedMembers([NodeID(4)]) == nil)
+        #expect(
+            move(from: ids(1), to: ids(4, 5), previousQuorum: .recovery).withoutFullAddedMembers([NodeID(4)]) == nil)
     }
 }

@@ -82,7 +82,8 @@ import Testing
             """
         let beat = try compare(Heartbeat.self, "heartbeat", bytes: Data(text.utf8))
         #expect([beat.isUnconfirmed, beat.isCopy, beat.hasDetectedCluster] == [true, false, true])
-        #expect(beat.gainsFromMigration == false && beat.backendName == "page" && beat.rollout == Rollout(next: "b"))
+        #expect(
+            beat.gainsFromMigration == false && beat.backendName == "page" && beat.rollout == RolloutQuery(next: "b"))
         #expect(beat.caExpiry == 10 && beat.bytesReusable == 11 && beat.audit?.map(\.timeMs) == [16])
         #expect(beat.backendChange?.state == .failed && beat.backendChange?.bytesAfter == 15)
         #expect(beat.latency?.milliseconds == 17 && beat.latency?.journalSync?.p99 == 27)
@@ -109,7 +110,7 @@ import Testing
             """
         let reply = try compare(HeartbeatReply.self, "reply", bytes: Data(text.utf8))
         #expect([reply.audited, reply.suspendsLinks, reply.isCopy] == [true, false, true])
-        #expect(reply.compaction == 3 && reply.rollout == Rollout.Status(obstacle: "a"))
+        #expect(reply.compaction == 3 && reply.rollout == RolloutQuery.Status(obstacle: "a"))
         #expect(reply.map?.nodes.first?.certifiedSince == 7)
     }
 

@@ -64,7 +64,7 @@ import Testing
         heartbeat.notes = ["has a note"]
         heartbeat.launch = NodeLaunch(
             directory: "/d", arguments: ["--name", "n"], isJoined: true, mayCreateCluster: true)
-        heartbeat.rollout = Rollout(next: "worker1")
+        heartbeat.rollout = RolloutQuery(next: "worker1")
         heartbeat.isLeaving = true
         heartbeat.caExpiry = 36
         heartbeat.audit = [
@@ -85,7 +85,7 @@ import Testing
         reply.silent = [NodeID(5)]
         reply.isYielding = true
         reply.compaction = 10
-        reply.rollout = Rollout.Status(obstacle: "lagging")
+        reply.rollout = RolloutQuery.Status(obstacle: "lagging")
         (reply.tokens, reply.ballot, reply.isRelay) = (ledger, Ballot(counter: 8, node: NodeID(9)), true)
         (reply.audited, reply.suspendsLinks, reply.isCopy, reply.isDropped) = (true, true, true, true)
         reply.isProvisional = true

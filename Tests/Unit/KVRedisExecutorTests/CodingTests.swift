@@ -13,7 +13,7 @@ import Testing
         .flushed(Flushes(bits: 9), .selected([10], database: 11)),
     ]
     private static let poll = ListenerMessage(
-        database: "d", sender: 1, cancelledWaiters: [2],
+        database: "d", listenerID: 1, cancelledWaiters: [2],
         body: .poll(Poll(session: 3, receivedEventCount: 4, address: "h:1")))
     private static let news = PollReply(
         session: 1, offset: 2, events: [.wake(waiter: 3), .message(channel: [4], [5])],
@@ -30,7 +30,7 @@ import Testing
         ]
         let batch = Batch(
             mode: .resent, number: 1 << 40, sentAt: 1 << 41, maximumValueBytes: 1 << 20, requests: requests)
-        return ListenerMessage(database: "d", sender: .max, cancelledWaiters: [], body: .batch(batch))
+        return ListenerMessage(database: "d", listenerID: .max, cancelledWaiters: [], body: .batch(batch))
     }
 
     private static func encode(_ responses: [Response]) -> Bytes {
@@ -79,7 +79,7 @@ import Testing
         var (responses, rejections) = (Array(repeating: 0, count: 1_500), 0)
         for index in responses.indices {
             var message = index % 4 == 0 ? Self.poll : Self.batch
-            (message.database, message.sender) = ("test", UInt64(index % 8))
+            (message.database, message.listenerID) = ("test", UInt64(index % 8))
             partition.application.receive(Self.corrupted(message.encoded, &random), isLocal: false) {
                 responses[index] += 1
                 if $0 == .rejected(.failed) { rejections += 1 }

@@ -45,7 +45,7 @@ import Testing
         listener.nextFates = [.responseLost]
         let result = listener.start("GET a", "INCR count")
         partition.run { partition.stored("!d/").count == 2 }
-        partition.records[FakePartition.layout.deduplicationKey(sender: 0xA0, part: 1)] = nil
+        partition.records[FakePartition.layout.deduplicationKey(listenerID: 0xA0, part: 1)] = nil
         partition.run(for: 1_000)
         #expect(result.text == "uncertain")
         #expect(listener.run("INCR count") == ":2")

@@ -50,7 +50,7 @@ final class FakeListener: ClientHost {
     init(_ partition: FakePartition, sender: UInt64, valueBytes: Int, timeout: UInt64) {
         self.partition = partition
         var settings = DatabaseClient.Settings(
-            database: "test", sender: sender, address: "host:1", timeout: timeout, maximumValueBytes: valueBytes)
+            database: "test", listenerID: sender, address: "host:1", timeout: timeout, maximumValueBytes: valueBytes)
         settings.maximumUndividedBytes = partition.undividedBytes
         client = DatabaseClient(host: self, settings: settings)
     }

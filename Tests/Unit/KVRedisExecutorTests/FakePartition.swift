@@ -56,7 +56,7 @@ final class FakePartition: ApplicationHost, PartitionReader {
     /// Starts a new leadership, and returns the old one without stopping it.
     @discardableResult
     func elect(_ successor: RedisApplication? = nil) -> RedisApplication? {
-        var settings = RedisApplication.Settings(makeEngine: makeEngine)
+        var settings = RedisApplication.Settings(makeScriptEngine: makeEngine)
         (settings.limits, settings.largeCommits) = (limits, largeCommits)
         settings.limits.pageBytes = 64
         sequence += 1
@@ -99,9 +99,9 @@ final class FakePartition: ApplicationHost, PartitionReader {
     }
 
     /// Deletes those of the given records that have expired, as the leader does when it reads them.
-    func expire(_ keys: some Sequence<Key>, at wall: UInt64) {
+    func expire(_ keys: some Sequence<Key>, at wallTime: UInt64) {
         for key in keys {
-            guard let record = records[key], (1...wall).contains(record.expiresAt) else { continue }
+            guard let record = records[key], (1...wallTime).contains(record.expiresAt) else { continue }
             expirations.append(Expiration(key: key, expiresAt: record.expiresAt, valuePrefix: record.value))
             records[key] = nil
         }
@@ -114,14 +114,14 @@ final class FakePartition: ApplicationHost, PartitionReader {
         }
         if let outcome = intercept(transaction) { return outcome }
         for case .put(let key, let value, _, _) in transaction.then
-        where isFull && !(takesRemovals && transaction.isRemoval) {
+        where isFull && !(takesRemovals && transaction.putsOnlyRemoveData) {
             guard acceptsReclaimNotesWhenFull, ReclaimNote.matches(key, value) else { return .rejected(.full) }
         }
         comparedKeys.formUnion(transaction.tests.map(\.key))
         hiddenKeys.subtract(transaction.tests.map(\.key))
         for key in transaction.keys where volatileKeys.contains(key) { store([49], at: key) }
-        let wall = heldWall ?? wallMilliseconds
-        expire(transaction.tests.map(\.key), at: wall)
+        let wallTime = heldWall ?? wallMilliseconds
+        expire(transaction.tests.map(\.key), at: wallTime)
         guard transaction.tests.allSatisfy({ $0.holds(for: records[$0.key]) }) else { return .transacted(false, []) }
         for case .put(let key, let value, let expiry, _) in transaction.then {
             store(value, at: key, expiresAt: expiry)
@@ -180,7 +180,9 @@ final class FakePartition: ApplicationHost, PartitionReader {
         return keys.map { hiddenKeys.contains($0) ? nil : records[$0] }
     }
 
-    func keys(prefix: [UInt8], after: Key?, limit: Int, liveAt wall: UInt64) throws -> (keys: [Key], reach: Key?)? {
+    func keys(prefix: [UInt8], after: Key?, limit: Int, liveAt wallTime: UInt64) throws -> (
+        keys: [Key], resumeAfter: Key?
+    )? {
         if isJobCancelled { throw CancellationError() }
         if prefix.starts(with: Self.key("").bytes) { (now, listings) = (now + listingTime, listings + 1) }
         if isIncomplete { return ([], nil) }

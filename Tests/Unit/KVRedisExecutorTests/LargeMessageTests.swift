@@ -15,7 +15,7 @@ struct LargeMessageTests {
         let batch = Batch(
             mode: .reads, number: 1, sentAt: host.wallMilliseconds, maximumValueBytes: 1 << 20, requests: [request])
         var replies: [ApplicationReply] = []
-        let message = ListenerMessage(database: "test", sender: 1, cancelledWaiters: [], body: .batch(batch))
+        let message = ListenerMessage(database: "test", listenerID: 1, cancelledWaiters: [], body: .batch(batch))
         application.receive(message.encoded, isLocal: true) { replies.append($0) }
         application.advance()
         #expect(host.jobs.count == 1 && replies.isEmpty)

@@ -10,7 +10,7 @@ import Testing
     private static let batchStart: Bytes = [0, 2, 5, 0xAC, 2, 6]
 
     private func check(_ body: ListenerMessage.Body, is fields: [Bytes]) throws {
-        let message = ListenerMessage(database: "d", sender: 0x0102, cancelledWaiters: [3, 128], body: body)
+        let message = ListenerMessage(database: "d", listenerID: 0x0102, cancelledWaiters: [3, 128], body: body)
         let bytes: Bytes = [1, 0x64, 0, 0, 0, 0, 0, 0, 1, 2, 2, 3, 0x80, 1] + fields.joined()
         #expect(message.encoded == bytes)
         #expect(try "\(ListenerMessage(decoding: bytes))" == "\(message)")

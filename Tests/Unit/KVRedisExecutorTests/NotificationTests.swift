@@ -96,7 +96,7 @@ import Testing
     }
 
     @Test func aRequestThatRollsBackHasNoEvents() {
-        let long = String(repeating: "k", count: CommandLimits.keyBytes + 1)
+        let long = String(repeating: "k", count: CommandLimits.maximumKeyBytes + 1)
         #expect(writer.run("SET a 1", "MSET b 1 \(long) 2", "SET c 1")?.contains("-ERR") == true)
         #expect(received() == ["0__:set a", "0__:set c"])
     }
@@ -125,7 +125,7 @@ import Testing
     @Test func onlyKeysOfCurrentDatabasesHaveExpiredEvents() {
         let long = String(repeating: "é%", count: 500)
         writer.run("SET flushed 1 PX 200", "FLUSHDB", "SET \(long) 1 PX 200", "SWAPDB 0 3")
-        partition.store([1], at: FakePartition.layout.deduplicationKey(sender: 1, part: 0), expiresAt: 1)
+        partition.store([1], at: FakePartition.layout.deduplicationKey(listenerID: 1, part: 0), expiresAt: 1)
         partition.store([1], at: FakePartition.key("flushed"), expiresAt: 1)
         _ = received(within: 300)
         expireInBackground()
@@ -210,7 +210,7 @@ import Testing
         let notifier = Notifier(layout: FakePartition.layout, listeners: listeners, now: 0)
         for count in commits {
             let records = RecordSet(
-                source: LeaderSource(partition, scanPolicy: .allowed(wall: 0)), now: 0, limits: CommandLimits())
+                source: LeaderSource(partition, scanPolicy: .allowed(wallTime: 0)), now: 0, limits: CommandLimits())
             let keyspace = Keyspace(records: records, layout: FakePartition.layout, seed: 1)
             for _ in 0..<count { keyspace.outbox.add(.event("del", key: key, database: 0, channels: .keyevent)) }
             notifier.publishResults(of: keyspace, now: 0)
@@ -230,7 +230,7 @@ import Testing
         listeners.subscribe(1, [(Topic(Array("*".utf8), isPattern: true), 1)], at: (1, 0), now: 0)
         let notifier = Notifier(layout: FakePartition.layout, listeners: listeners, now: 0)
         let records = RecordSet(
-            source: LeaderSource(partition, scanPolicy: .allowed(wall: 0)), now: 0, limits: CommandLimits())
+            source: LeaderSource(partition, scanPolicy: .allowed(wallTime: 0)), now: 0, limits: CommandLimits())
         let keyspace = Keyspace(records: records, layout: FakePartition.layout, seed: 1)
         for _ in 0..<600 { keyspace.outbox.add(.event("del", key: key, database: 0, channels: .keyevent)) }
         notifier.publishResults(of: keyspace, now: 0)

@@ -21,7 +21,7 @@ import Testing
     ) throws -> (reply: String, writes: Int) {
         var limits = CommandLimits()
         adjust(&limits)
-        let source = LeaderSource(partition, scanPolicy: .allowed(wall: 0))
+        let source = LeaderSource(partition, scanPolicy: .allowed(wallTime: 0))
         if onWorker { source.continueOnWorker(with: partition) }
         let records = RecordSet(source: source, now: partition.wallMilliseconds, limits: limits)
         var runner = RequestRunner(

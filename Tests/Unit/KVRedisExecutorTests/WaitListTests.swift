@@ -7,7 +7,7 @@ import Testing
 @Suite struct WaitListTests {
     private var list = WaitList()
 
-    private func id(_ number: UInt64) -> WaitList.ID { WaitList.ID(sender: 1, number: number) }
+    private func id(_ number: UInt64) -> WaitList.ID { WaitList.ID(listenerID: 1, number: number) }
 
     private func targets(_ count: Int, keyBytes: Int = 0) -> [WaitList.Target] {
         (0..<count).map {

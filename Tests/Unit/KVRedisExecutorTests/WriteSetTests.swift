@@ -359,20 +359,21 @@ import Testing
             ("pb", .init([1])), ("pc", nil), ("pd", .init([1])), ("pe", .init([1], expiresAt: 1)), ("ph", .init([1])),
             ("o", .init([1])), ("q", .init([1])), ("pi", .init([1])),
         ]
-        let set = WriteSet(id: 1, values.map { (FakePartition.key($0), $1) }, in: Self.layout, records: 2, bytes: 99)
+        let set = WriteSet(
+            id: 1, values.map { (FakePartition.key($0), $1) }, in: Self.layout, stepRecords: 2, stepBytes: 99)
         var marker = WriteSetMarker(id: 1, steps: set.stepNumbers, root: nil)
         let pending = PendingWrites(marker, set)
         let deleted = try #require(pending.write(of: FakePartition.key("pi")))
         marker.supersede(write: deleted.index, of: deleted.step)
         partition.store(marker.encoded, at: Self.layout.rootKey)
-        let base = LeaderSource(partition, scanPolicy: .allowed(wall: 0))
+        let base = LeaderSource(partition, scanPolicy: .allowed(wallTime: 0))
         base.continueOnWorker(with: partition)
         var (found, after): ([Key], Key?) = ([], nil)
         repeat {
             let page = try PendingView(pending, over: base, in: Self.layout, wallMilliseconds: 2)
                 .scan(prefix: FakePartition.key("p").bytes, after: after, limit: limit)
             #expect(page.keys.count <= limit)
-            (found, after) = (found + page.keys, page.reach)
+            (found, after) = (found + page.keys, page.resumeAfter)
         } while after != nil
         #expect(found == ["pa", "pb", "pd", "pg", "ph"].map(FakePartition.key))
     }

@@ -56,7 +56,7 @@ struct HashCommandTests {
     }
 
     @Test func rejectsOversizedRepliesOfRepeatedFields() {
-        let error = "-ERR value is out of range: the reply would exceed \(CommandLimits.replyBytes) bytes"
+        let error = "-ERR value is out of range: the reply would exceed \(CommandLimits.maximumReplyBytes) bytes"
         #expect(run("HRANDFIELD h -9223372036854775807") == error)
         database.run([Array("HSET".utf8), [0x67], [0x66], Bytes(repeating: 0, count: (1 << 20) - 64)])
         #expect(run("HRANDFIELD g -65 WITHVALUES") == error)

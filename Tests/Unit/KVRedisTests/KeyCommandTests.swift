@@ -105,7 +105,7 @@ struct KeyCommandTests {
     }
 
     @Test func aFailedRenameKeepsTheSource() {
-        let tooLong = String(repeating: "k", count: CommandLimits.keyBytes + 1)
+        let tooLong = String(repeating: "k", count: CommandLimits.maximumKeyBytes + 1)
         redis.expectSession("SET a 1 => OK\nRENAME a \(tooLong) => ERR the key has 65537 bytes...\nGET a => '1'")
     }
 

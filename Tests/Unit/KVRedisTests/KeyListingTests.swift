@@ -27,7 +27,7 @@ struct KeyListingTests {
             }
         }
 
-        func scan(prefix: Bytes, after: Key?, limit: Int) -> (keys: [Key], reach: Key?) {
+        func scan(prefix: Bytes, after: Key?, limit: Int) -> (keys: [Key], resumeAfter: Key?) {
             scans += 1
             var (low, high) = (0, count)
             while low < high {
@@ -39,12 +39,14 @@ struct KeyListingTests {
             return (live.map(name), page.upperBound < count ? name(page.upperBound - 1) : nil)
         }
 
-        func run(_ command: String, isStandalone: Bool = true, at position: Bytes? = nil) throws -> (Reply, Bytes?) {
+        func run(_ command: String, isOutsideTransactionOrScript: Bool = true, at position: Bytes? = nil) throws -> (
+            Reply, Bytes?
+        ) {
             (seed, scans) = (seed + 1, 0)
             let records = RecordSet(source: self, now: 1, limits: limits)
             let keyspace = Keyspace(records: records, layout: environment.layout, seed: seed)
             let context = CommandContext(keyspace: keyspace, environment: environment, database: 0, version: .resp2)
-            (context.isStandalone, context.resumePosition) = (isStandalone, position)
+            (context.isOutsideTransactionOrScript, context.resumePosition) = (isOutsideTransactionOrScript, position)
             let arguments = command.split(separator: " ").map { Array($0.utf8) }
             return (try context.call(CommandTable.resolve(arguments), arguments), context.nextResumePosition)
         }
@@ -130,13 +132,13 @@ struct KeyListingTests {
         let (first, position) = try store.run("DBSIZE")
         #expect(first == .integer(5))
         #expect(try store.run("DBSIZE", at: position) == (.integer(7), nil))
-        #expect(try store.run("DBSIZE", isStandalone: false) == (.integer(12), nil))
+        #expect(try store.run("DBSIZE", isOutsideTransactionOrScript: false) == (.integer(12), nil))
     }
 
     @Test func scansOverTooManyRecordsFail() throws {
         let store = Store(count: 1_000_000)
         store.deleted = 0..<999_999
-        #expect(throws: CommandAbort.self) { try store.run("KEYS *", isStandalone: false) }
+        #expect(throws: CommandAbort.self) { try store.run("KEYS *", isOutsideTransactionOrScript: false) }
         #expect(
             try store.run("RANDOMKEY").0
                 == .failure("ERR too many deleted keys are waiting to be purged; try again later"))
@@ -148,11 +150,11 @@ struct KeyListingTests {
         store.deleted = 0..<9_000
         let records = RecordSet(source: store, now: 1, limits: store.limits)
         let first = try records.scan(prefix: [], after: nil, limit: 1)
-        #expect(first.keys.isEmpty && first.reach != nil)
+        #expect(first.keys.isEmpty && first.resumeAfter != nil)
         #expect(records.budget.totalWork >= 100_000 + 1_500 * KeyScan.maximumEntries(forLimit: 1))
         #expect(try records.scan(prefix: [], after: nil, limit: 1) == first)
         #expect(store.scans == 1)
-        #expect(try records.scan(prefix: [], after: first.reach, limit: 1).reach != first.reach)
+        #expect(try records.scan(prefix: [], after: first.resumeAfter, limit: 1).resumeAfter != first.resumeAfter)
     }
 
     @Test func randomkeyReachesEveryKeyOfASmallDatabase() {

@@ -53,7 +53,7 @@ import Testing
 
     @Test func aChannelWithAnOverlongNameGetsNoEvent() throws {
         try enable("KE$")
-        let key = String(repeating: "k", count: CommandLimits.channelBytes - "__keyspace@0__:".count)
+        let key = String(repeating: "k", count: CommandLimits.maximumChannelBytes - "__keyspace@0__:".count)
         #expect(try messages(of: "set \(key) 1").count == 2)
         #expect(try messages(of: "set \(key)k 1") == ["__keyevent@0__:set \(key)k"])
     }

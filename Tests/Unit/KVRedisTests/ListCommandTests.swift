@@ -84,10 +84,10 @@ struct ListCommandTests {
         let arguments = line.split(separator: " ").map { Array($0.utf8) }
         let command = try CommandTable.resolve(arguments)
         try database.commit { context throws in
-            context.isStandalone = false
+            context.isOutsideTransactionOrScript = false
             #expect(try context.call(command, arguments) == replyInTransaction)
             #expect(context.pendingWait == nil)
-            context.isStandalone = true
+            context.isOutsideTransactionOrScript = true
             #expect(try context.call(command, arguments) == .nullArray)
             #expect(context.pendingWait?.keys == keys.utf8.map { [$0] })
             #expect(context.pendingWait?.timeout == 1_500)

@@ -28,7 +28,7 @@ final class MemoryDatabase: RecordSource, CommandEnvironment {
         return keys.map { records[$0] }
     }
 
-    func scan(prefix: Bytes, after: Key?, limit: Int) -> (keys: [Key], reach: Key?) {
+    func scan(prefix: Bytes, after: Key?, limit: Int) -> (keys: [Key], resumeAfter: Key?) {
         let live = records.filter { $0.key.hasPrefix(prefix) && ($0.value.expiresAt == 0 || $0.value.expiresAt > now) }
         let keys = live.keys.filter { key in after.map { $0 < key } ?? true }.sorted()
         return (Array(keys.prefix(limit)), keys.count > limit ? keys[limit - 1] : nil)

@@ -42,7 +42,7 @@ struct StoredFormatTests {
         #expect([15, 1 << 63].map { layout.spacePrefix($0).text } == ["{test}15/", "{test}8000000000000000/"])
         #expect(layout.pageKey(26, of: 255).description == "{test}!p/ff/1a")
         #expect(layout.scriptsPrefix(generation: 255).text == "{test}!s/ff/")
-        #expect(layout.deduplicationKey(sender: 255, part: 10).description == "{test}!d/ff/10")
+        #expect(layout.deduplicationKey(listenerID: 255, part: 10).description == "{test}!d/ff/10")
     }
 
     @Test(arguments: ["", "Jobs", "a}b", "é", String(repeating: "a", count: 33)])
@@ -51,7 +51,7 @@ struct StoredFormatTests {
     @Test func everyKeyHasItsOwnValidNameAndIsListed() throws {
         var random = SplitMix64(seed: 1)
         let pieces: [Bytes] = [[0], [0x25], [0x23], [0x30], [0x61], [0xFF], [0xC3], [0xA9], Array("😀".utf8)]
-        var keys: Set<Bytes> = [[], Bytes(repeating: 0xFF, count: CommandLimits.keyBytes)]
+        var keys: Set<Bytes> = [[], Bytes(repeating: 0xFF, count: CommandLimits.maximumKeyBytes)]
         for _ in 0..<300 {
             let length = [1, 2, 3, 160, 180].randomElement(using: &random)!
             let key = (0..<length).flatMap { _ in pieces.randomElement(using: &random)! }

@@ -32,7 +32,7 @@ struct TreeFormatTests {
         let (long, short) = (Bytes(repeating: 0x61, count: 17), Bytes(repeating: 0x76, count: 10))
         var stamp = Bytes()
         try database.editTree(.hash) { tree in
-            stamp.appendFixed(tree.store.keyspace.stamp)
+            stamp.appendFixed64(tree.store.keyspace.stamp)
             tree.collection.metadata = [9]
             try tree.upsert(long, long + [0x62])
             try tree.upsert([0x62, 0x63], short)

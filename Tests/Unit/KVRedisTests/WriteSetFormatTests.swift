@@ -16,7 +16,7 @@ import Testing
 
     /// Checks that the last step is stored as these parts, and that reading them gives its writes.
     private func check(_ writes: [WriteSet.Write], step: Int, parts: KeyValuePairs<String, Bytes>) throws {
-        var set = WriteSet(id: 0xAB, writes, in: redis.layout, records: 2, bytes: 1 << 20)
+        var set = WriteSet(id: 0xAB, writes, in: redis.layout, stepRecords: 2, stepBytes: 1 << 20)
         try #require(set.stepNumbers == 0..<step + 1)
         let staged = set.stage(step: step, partBytes: 4_096)
         #expect(staged.map(\.key.description) == parts.map(\.key))

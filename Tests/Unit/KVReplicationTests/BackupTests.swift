@@ -18,7 +18,7 @@ private final class Download {
     func send(_ request: BackupRequest) -> BackupReply {
         let node = NodeID(1)
         let result = script.machines[node]!.backUp(
-            request, mayBegin: true, now: script.now, wall: script.wall, store: script.stores[node]!)
+            request, mayBegin: true, now: script.now, wallTime: script.wallTime, store: script.stores[node]!)
         corrupt = result.corrupt
         return result.reply
     }
@@ -123,13 +123,13 @@ private func key(_ number: Int) -> Key { Key(unchecked: Array("k\(1_000 + number
 
     @Test func `expiry is evaluated at the snapshot point`() {
         for number in 57...59 {
-            let expiry = script.wall + (number == 57 ? 1 : 10)
+            let expiry = script.wallTime + (number == 57 ? 1 : 10)
             script.ask(.put(key(number), value: Array("old \(number)".utf8), expiresAt: expiry, .none))
         }
-        script.wall += 5
+        script.wallTime += 5
         let download = Download(script)
         download.step()
-        script.wall += 100
+        script.wallTime += 100
         #expect(script.ask(.get(key(58))) == .absent)
         #expect(download.finish() == original.filter { $0.key != key(57) })
     }

@@ -10,7 +10,7 @@ import Testing
 
     init() {
         var settings = MachineSettings()
-        settings.claimKeys = 4
+        settings.maximumKeysPerVerification = 4
         script = Script(settings: settings)
         for node in script.nodes {
             script.machines[node]?.verifiesReads = true

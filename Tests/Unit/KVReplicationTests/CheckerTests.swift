@@ -98,7 +98,7 @@ import Testing
         let later = call(3, .get(x), 21, 30, .absent)
         #expect(HistoryCheck([put, later]).violations.count == 1, "its time is not over there")
         var look = call(2, .transaction(Transaction(tests: [], then: [.get(x)], otherwise: [])), 11, nil, nil)
-        look.wall = 100
+        look.wallTime = 100
         #expect(HistoryCheck([put, look, later]).violations.isEmpty)
     }
 
@@ -106,7 +106,7 @@ import Testing
         let put = call(1, .put(x, value: [49], expiresAt: 100, .none), 0, 10, written(1))
         var gone = call(2, .get(x), 11, 12, .absent)
         #expect(verdict([put, gone]) == .violated)
-        gone.wall = 100
+        gone.wallTime = 100
         #expect(verdict([put, gone]) == .linearizable)
         #expect(verdict([put, gone, call(3, .get(x), 13, 14, value("1", 1))]) == .violated)
     }

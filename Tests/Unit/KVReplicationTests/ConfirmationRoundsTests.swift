@@ -4,7 +4,7 @@ import Testing
 @testable import KVReplication
 
 @Suite struct ConfirmationRoundsTests {
-    private var confirmation = ConfirmationRounds(members: 3, now: 10)
+    private var confirmation = ConfirmationRounds(memberCount: 3, now: 10)
 
     @Test mutating func requestsShareTheNextRound() {
         for _ in 1...2 { #expect(confirmation.requestRound() == 1) }

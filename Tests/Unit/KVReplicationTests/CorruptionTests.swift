@@ -107,10 +107,10 @@ extension Script {
 
     @Test func `a reverted record's expiry does not delete the newer value`() {
         let script = Script.verifying()
-        script.ask(.put(x, value: [1], expiresAt: script.wall + 1, .none))
+        script.ask(.put(x, value: [1], expiresAt: script.wallTime + 1, .none))
         let old = script.record(x, on: 1)
         script.ask(.put(x, "kept"))
-        script.wall += 2
+        script.wallTime += 2
         script.stores[NodeID(1)]?.falsify(x, as: old)
         script.ask(.get(x))
         #expect(script.text(x, on: 2) == "kept")

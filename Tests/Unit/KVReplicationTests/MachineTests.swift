@@ -177,21 +177,21 @@ import Testing
     @Test func anExpiredValueGetsATombstoneBeforeItIsReportedAbsent() {
         let script = Script()
         script.elect()
-        script.ask(.put(x, value: [1], expiresAt: script.wall + 10, .none))
-        script.wall += 20
+        script.ask(.put(x, value: [1], expiresAt: script.wallTime + 10, .none))
+        script.wallTime += 20
         #expect(script.ask(.get(x)) == .absent)
         #expect(script.record(x, on: 1)?.isTombstone == true)
         // A clock that runs behind doesn't bring it back.
-        script.wall -= 20
+        script.wallTime -= 20
         #expect(script.ask(.get(x)) == .absent)
     }
 
     @Test func anExpiryIsReportedOnceItsTombstoneIsCommitted() {
         let (script, long) = (Script(), Key(unchecked: Array(repeating: 107, count: 400)))
         script.elect()
-        let (expiresAt, value) = (script.wall + 10, [UInt8](repeating: 1, count: 5_000))
+        let (expiresAt, value) = (script.wallTime + 10, [UInt8](repeating: 1, count: 5_000))
         for key in [x, long] { script.ask(.put(key, value: value, expiresAt: expiresAt, .none)) }
-        script.wall += 20
+        script.wallTime += 20
         script.loses = { if case .accepted = $0.outgoing.message { $0.from != NodeID(1) } else { false } }
         _ = script.ask(.get(x), at: NodeID(1))
         script.settle()
@@ -208,8 +208,8 @@ import Testing
     @Test func aFailedConditionOnAnExpiredValueDeletesItToo() {
         let script = Script()
         script.elect()
-        script.ask(.put(x, value: [1], expiresAt: script.wall + 10, .none))
-        script.wall += 20
+        script.ask(.put(x, value: [1], expiresAt: script.wallTime + 10, .none))
+        script.wallTime += 20
         #expect(script.ask(.put(x, "2", .present)) == .conditionFailed(current: nil))
         #expect(script.record(x, on: 1)?.isTombstone == true)
     }

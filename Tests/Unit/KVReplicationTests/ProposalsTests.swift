@@ -13,7 +13,7 @@ extension Electorate {
 
     private mutating func propose(_ keys: Key..., part: Proposals.TransactionRole = .none) {
         for key in keys {
-            let sequence = proposals.next
+            let sequence = proposals.nextSequence
             let record = Record(key: key, version: Version(ballot: .zero, sequence: sequence), value: [1])
             proposals.append(
                 .init(

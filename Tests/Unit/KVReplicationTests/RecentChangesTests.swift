@@ -14,11 +14,11 @@ import Testing
         let restarted = (1...100).map(change).map { RecentVersions.Entry(key: $0.key, version: $0.version) }
         var (recent, random) = (RecentChanges(capacity: capacity, lastChanges: restarted), SplitMix64(seed: 1))
         for number in 101...500 {
-            recent.record(change(number).key, from: nil, to: change(number).version)
+            recent.addChange(change(number).key, from: nil, to: change(number).version)
             if random.below(150) == 0 { recent.setMark(.zero, digest: PartitionDigest()) }
             let oldest = change(number - RecentChanges.minimumRememberedCount + 1)
-            #expect(recent.newest(of: oldest.key) == oldest.version, "after change \(number)")
+            #expect(recent.newestVersion(of: oldest.key) == oldest.version, "after change \(number)")
         }
-        #expect(recent.newest(of: change(101).key) == nil)
+        #expect(recent.newestVersion(of: change(101).key) == nil)
     }
 }

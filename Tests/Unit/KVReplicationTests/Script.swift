@@ -15,7 +15,7 @@ final class Script {
     var responses: [UInt64: Outcome] = [:]
     private(set) var expirations: [Expiration] = []
     var now: UInt64 = 1_000
-    var wall: UInt64 = 1_000_000
+    var wallTime: UInt64 = 1_000_000
     /// Selects the parcels that are lost.
     var loses: (Parcel) -> Bool = { _ in false }
     /// Nodes whose disk does not complete syncs. Messages that wait for such a disk are held.
@@ -117,7 +117,7 @@ final class Script {
     /// Submits an operation to the node, without delivering any message.
     func ask(_ operation: Operation, at node: NodeID) -> UInt64 {
         nextOperation += 1
-        step(node, .operation(id: nextOperation, operation, wallMilliseconds: wall))
+        step(node, .operation(id: nextOperation, operation, wallMilliseconds: wallTime))
         step(node, .turnEnd)
         return nextOperation
     }

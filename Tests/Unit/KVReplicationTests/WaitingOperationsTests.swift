@@ -17,7 +17,7 @@ import Testing
         waiters.park(read(4), on: x)
         waiters.awaitConfirmation(read(3, claimedIn: 7))
         waiters.addBarrier(read(2))
-        _ = waiters.addRead(.init(id: 1, outcome: .absent, lastAwaitedSequence: 1))
+        _ = waiters.addPendingRead(.init(id: 1, outcome: .absent, lastAwaitedSequence: 1))
         #expect(waiters.count == 5)
         #expect(waiters.ids == [1, 2, 3, 4, 5])
         #expect(waiters.oldestClaimRound == 7)
@@ -61,9 +61,9 @@ import Testing
     @Test mutating func invariantsDetectMisuse() {
         waiters.park(read(1), on: x)
         waiters.awaitConfirmation(read(1))
-        _ = waiters.addRead(.init(id: 2, outcome: .absent, lastAwaitedSequence: 3))
+        _ = waiters.addPendingRead(.init(id: 2, outcome: .absent, lastAwaitedSequence: 3))
         #expect(
-            waiters.checkInvariants(confirmation: ConfirmationRounds(members: 3, now: 0), unchosen: 4..<6) == [
+            waiters.checkInvariants(confirmation: ConfirmationRounds(memberCount: 3, now: 0), unchosen: 4..<6) == [
                 "operation 1 is queued twice", "operation 1 waits for a round that was not requested",
                 "read 2 does not wait for an unchosen proposal",
             ])

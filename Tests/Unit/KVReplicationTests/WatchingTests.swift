@@ -36,13 +36,13 @@ import Testing
     @Test func anOlderRecordThatReplacesACorruptOneIsFlaggedAsAVersionDecrease() throws {
         let key = try Key("k")
         var recent = RecentChanges(capacity: 8, highestVersion: .zero)
-        recent.record(key, from: nil, to: Self.version(1))
-        recent.record(key, from: Self.version(1), to: Self.version(5))
+        recent.addChange(key, from: nil, to: Self.version(1))
+        recent.addChange(key, from: Self.version(1), to: Self.version(5))
         #expect(recent.changedKeys(after: Self.version(2)).map(\.hasDecreased) == [false])
         // Nothing is recorded when the record is corrupted.
-        recent.record(key, from: .zero, to: Self.version(1))
+        recent.addChange(key, from: .zero, to: Self.version(1))
         #expect(recent.changedKeys(after: Self.version(2)).map(\.hasDecreased) == [true])
-        recent.record(key, from: Self.version(1), to: Self.version(6))
+        recent.addChange(key, from: Self.version(1), to: Self.version(6))
         #expect(
             recent.changedKeys(after: Self.version(2)).map(\.hasDecreased) == [true], "5 was never there for anybody")
         #expect(recent.changedKeys(after: Self.version(5)).map(\.hasDecreased) == [false])
@@ -82,13 +82,13 @@ import Testing
         let next = Ballot(counter: 4, node: NodeID(2))
         let key = { (number: UInt64) in Key(unchecked: Array("key\(number)".utf8)) }
         for number in 1...3 as ClosedRange<UInt64> {
-            recent.record(key(number), from: nil, to: Self.version(number, of: next))
+            recent.addChange(key(number), from: nil, to: Self.version(number, of: next))
         }
         #expect(recent.completeAfter == Self.version(.max))
         #expect(recent.changedKeys(after: Self.version(1, of: next)).map(\.key) == [key(2), key(3)])
         #expect(recent.hasAllChanges(after: Self.version(1, of: next), under: Ballot(counter: 5, node: NodeID(1))))
         for number in 4...40 as ClosedRange<UInt64> {
-            recent.record(key(number), from: nil, to: Self.version(number, of: next))
+            recent.addChange(key(number), from: nil, to: Self.version(number, of: next))
             if number == 20 { recent.setMark(next, digest: PartitionDigest()) }
             let complete = recent.completeAfter?.ballot == next ? recent.completeAfter?.sequence ?? 0 : 0
             #expect(recent.changedKeys(after: Self.version(complete, of: next)).count == Int(number - complete))
@@ -111,9 +111,9 @@ import Testing
     @Test func changesCanBeKnownCompleteForOneLeaderButNotAcrossTwo() {
         let (next, last) = (Ballot(counter: 4, node: NodeID(2)), Ballot(counter: 5, node: NodeID(1)))
         var recent = RecentChanges(capacity: 8, highestVersion: Self.version(0))
-        recent.record(x, from: nil, to: Self.version(1))
+        recent.addChange(x, from: nil, to: Self.version(1))
         #expect(recent.hasAllChanges(after: Self.version(0), under: next))
-        recent.record(x, from: Self.version(1), to: Self.version(1, of: next))
+        recent.addChange(x, from: Self.version(1), to: Self.version(1, of: next))
         #expect(!recent.hasAllChanges(after: Self.version(0), under: last))
         #expect(recent.hasAllChanges(after: Self.version(0, of: next), under: last))
     }
@@ -123,10 +123,10 @@ import Testing
     @Test func changesAreIncompleteUntilAKnownChangeIsStoredLocally() {
         let next = Ballot(counter: 4, node: NodeID(2))
         var recent = RecentChanges(capacity: 8, highestVersion: Self.version(0))
-        recent.record(x, from: nil, to: Self.version(1))
+        recent.addChange(x, from: nil, to: Self.version(1))
         recent.recordMissedVersion(Self.version(2), under: next)
         #expect(!recent.hasAllChanges(after: Self.version(1), under: next))
-        recent.record(x, from: Self.version(1), to: Self.version(2))
+        recent.addChange(x, from: Self.version(1), to: Self.version(2))
         #expect(recent.hasAllChanges(after: Self.version(1), under: next))
     }
 

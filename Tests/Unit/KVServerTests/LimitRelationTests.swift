@@ -46,9 +46,9 @@ import Testing
             bytesForValues(withRedis) >= 2
                 * max(inFlight + CommandLimits.transactionBytes, 3 * ValueLimits.defaults.redis))
         #expect(try Reserves(nodes()).maximumJournalBytes == Reserves(withRedis).journalBytes)
-        #expect(ValueLimits.defaults.redis <= CommandLimits.maximumValueBytes)
-        #expect(LargeCommitLimits().stepBytes + CommandLimits.maximumValueBytes <= CommandLimits.transactionBytes)
-        #expect(CommandLimits.maximumValueBytes < CommandLimits().storedReplyBytes)
+        #expect(ValueLimits.defaults.redis <= CommandLimits.valueBytesCeiling)
+        #expect(LargeCommitLimits().stepBytes + CommandLimits.valueBytesCeiling <= CommandLimits.transactionBytes)
+        #expect(CommandLimits.valueBytesCeiling < CommandLimits().maximumStoredReplyBytes)
     }
 
     /// docs/reference/storage.md states these volumes.
@@ -56,12 +56,12 @@ import Testing
     func `the smallest supported volume has space for all reserves`(mebibytes: Int, hasRedis: Bool) throws {
         let nodes = try nodes(redis: hasRedis ? #"[{"listen": "127.0.0.1:6379"}]"# : "[]")
         let (volume, limits) = (UInt64(mebibytes << 20), nodes[1].limits)
-        let journal = Reserves(nodes).journalLengths(volumeBytes: volume).lowerBound
+        let journal = Reserves(nodes).journalReserveSizes(volumeBytes: volume).lowerBound
         let ballast =
             Reserves.ballastFileCount(volumeBytes: volume, unitBytes: Reserves.defaultUnitBytes)
             * Reserves.defaultUnitBytes
         let disk = Int(
-            Degradation.freeBytesToResumeWrites(
+            DegradationReasons.freeBytesToResumeWrites(
                 reserve: Reserves.diskReserveBytes(configured: limits.diskReserveBytes, volumeBytes: volume)))
         #expect(journal == Reserves(nodes).journalBytes)
         // The reserve is created only while there is space for two.
@@ -87,7 +87,7 @@ import Testing
             max(ListenerLimits.maximumRequestBytes, ListenerLimits.maximumQueuedBytes)
             + ListenerLimits.maximumWatchedBytes
         #expect(bytes(listeners: 0, databases: 1) >= CommandLimits().memoryBytes + LuaEngine.Limits().memoryBytes)
-        #expect(bytes(listeners: 1, databases: 0) >= max(request, CommandLimits.replyBytes))
+        #expect(bytes(listeners: 1, databases: 0) >= max(request, CommandLimits.maximumReplyBytes))
         #expect(MessagePart.maximumCount * MessagePart.maximumBytes >= request + ListenerLimits.readAheadBytes)
         #expect(LargeCommitLimits().requestBytes >= ListenerLimits.maximumRequestBytes)
         #expect(LargeCommitLimits().requestRecords >= ListenerLimits.maximumQueuedCommands)

@@ -11,7 +11,7 @@ import Testing
         at seconds: Int, obstacle: String? = nil, node: UInt32 = 1, verdict: HeartbeatReply.Verdict = .welcome
     ) {
         var reply = HeartbeatReply(verdict: verdict, cluster: 1, node: NodeID(node))
-        reply.rollout = Rollout.Status(obstacle: obstacle)
+        reply.rollout = RolloutQuery.Status(obstacle: obstacle)
         gate.update(reply, at: start + .seconds(seconds))
     }
 

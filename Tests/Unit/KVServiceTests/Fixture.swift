@@ -72,12 +72,12 @@ final class RecordingNode: NodeService {
         let state = access()
         let keys = state.records.keys.sorted().filter { key in request.after.map { $0 < key } ?? true }
         let page = keys.prefix(request.limit).map { ListReply.Entry(key: $0, record: state.records[$0]!) }
-        let reach = keys.count > page.count ? page.last?.key : nil
+        let resumeAfter = keys.count > page.count ? page.last?.key : nil
         guard !state.uncommitted.isEmpty else {
-            return ListReply(entries: page, reach: reach, incomplete: state.incomplete)
+            return ListReply(entries: page, resumeAfter: resumeAfter, incomplete: state.incomplete)
         }
         var reply = ListReply(
-            entries: request.acceptsUncommitted ? page : [], reach: reach, incomplete: [PartitionID(0)])
+            entries: request.acceptsUncommitted ? page : [], resumeAfter: resumeAfter, incomplete: [PartitionID(0)])
         reply.isBlockedBySpace = true
         return reply
     }
@@ -164,7 +164,7 @@ struct Fixture {
         try await withCheckedThrowingContinuation { continuation in
             do {
                 let transaction = Transaction(tests: tests, then: then, otherwise: otherwise)
-                try service.transact(transaction, timeout: timeout, as: grant, lease: lease, expansion: 1) {
+                try service.transact(transaction, timeout: timeout, as: grant, lease: lease, encodingExpansion: 1) {
                     continuation.resume(returning: $0)
                 }
             } catch {

@@ -64,10 +64,10 @@ import Testing
             ListingQuery(delimiter: [47], limit: 3, includesValues: true, previewBytes: 2))
         #expect(first.entries.map(\.record.value) == [[65, 65]])
         #expect(first.valueSizes == [9])
-        #expect(first.prefixes == [Array("b/".utf8), Array("c/".utf8)])
+        #expect(first.groups == [Array("b/".utf8), Array("c/".utf8)])
         let second = try await fixture.list(ListingQuery(delimiter: [47], limit: 3, after: first.next))
         #expect(second.entries.map(\.key) == [key("d")])
-        #expect(second.prefixes.isEmpty && second.next == nil)
+        #expect(second.groups.isEmpty && second.next == nil)
         await expectError(.noPartition) {
             try await Fixture(.init(incomplete: [PartitionID(1)])).list(ListingQuery(limit: 1))
         }

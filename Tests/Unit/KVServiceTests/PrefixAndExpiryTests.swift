@@ -12,7 +12,7 @@ import Testing
     private func delete(
         _ fixture: Fixture, timeout: Int = 60_000
     ) async throws -> (PrefixProgress, failure: Outcome?) {
-        try await fixture.service.scan([], after: nil, .delete, timeout: timeout, as: .everything)
+        try await fixture.service.countOrDelete([], after: nil, .delete, timeout: timeout, as: .everything)
     }
 
     @Test func `a key is still deleted after a rejected attempt and a concurrent write`() async throws {
@@ -61,7 +61,8 @@ import Testing
         let (progress, _) = try await delete(fixture)
         #expect(progress.count == 1 && !progress.isComplete && progress.pass == .final && progress.after == nil)
         let error = await #expect(throws: ServiceError.self) {
-            _ = try await fixture.service.scan([], after: nil, pass: .final, .delete, timeout: 60_000, as: .everything)
+            _ = try await fixture.service.countOrDelete(
+                [], after: nil, pass: .final, .delete, timeout: 60_000, as: .everything)
         }
         #expect(error?.code == .noPartition && error?.message.contains("full disks") == true)
     }
@@ -70,7 +71,7 @@ import Testing
         let records = [key("a"): record(), key("b"): record()]
         let fixture = Fixture(.init(level: 8, outcomes: [written], records: records, uncommitted: [key("other")]))
         let resume = {
-            try await fixture.service.scan([], after: key("a"), .delete, timeout: 60_000, as: .everything).0
+            try await fixture.service.countOrDelete([], after: key("a"), .delete, timeout: 60_000, as: .everything).0
         }
         let progress = try await resume()
         #expect(progress.count == 1 && !progress.isComplete && progress.pass == .single && progress.after == key("a"))

@@ -11,7 +11,7 @@ import Testing
     private func fill(_ budget: MemoryBudget, as reader: String?) -> [MemoryLease] {
         Array(
             (0..<100).map { _ in MemoryLease(budget, readOnlyTokenName: reader) }.prefix {
-                $0.add(unit + MemoryBudget.exemptBytes)
+                $0.reserveMore(unit + MemoryBudget.exemptBytes)
             })
     }
 
@@ -20,7 +20,9 @@ import Testing
         var leases = ["a", "b", "c", nil].map { fill(budget, as: $0) }
         #expect(leases.map(\.count) == [4, 2, 0, 2])
         #expect(budget.usedBytes == 8 * unit && budget.rejectionCount == 4)
-        #expect(MemoryLease(budget, readOnlyTokenName: "a").add(MemoryBudget.exemptBytes), "small requests continue")
+        #expect(
+            MemoryLease(budget, readOnlyTokenName: "a").reserveMore(MemoryBudget.exemptBytes), "small requests continue"
+        )
         leases.removeAll()
         #expect(budget.usedBytes == 0 && fill(budget, as: "c").count == 4)
     }
@@ -28,7 +30,7 @@ import Testing
     @Test func `one request can exceed the budget, and a reader that does so does not block writers`() {
         let budget = MemoryBudget(limit: 8 * unit)
         let lease = MemoryLease(budget, readOnlyTokenName: "a")
-        #expect((0..<20).allSatisfy { _ in lease.add(unit) })
+        #expect((0..<20).allSatisfy { _ in lease.reserveMore(unit) })
         #expect(fill(budget, as: "a").isEmpty && fill(budget, as: nil).count == 2)
         withExtendedLifetime(lease) {}
     }

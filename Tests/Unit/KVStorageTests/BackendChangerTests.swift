@@ -98,7 +98,7 @@ private final class World: @unchecked Sendable {
         }
         var settings = BackendChanger.Settings(
             partitionCount: Self.partitions, metadataNames: { _ in ["note"] }, findLeftover: { _ in nil })
-        settings.limits = FlushJob.Limits(operations: 3, bytes: 1 << 10)
+        settings.stepLimits = FlushJob.Limits(operations: 3, bytes: 1 << 10)
         settings.reserveBytes = reserveBytes
         changer = BackendChanger(
             stores.open(place.path), as: choice("old", stores), changingTo: converts ? choice("new", stores) : nil,

@@ -12,6 +12,6 @@ import Testing
         let response = BackendRead.page(ScanRequest(partition: partition, limit: limit, values: false)).run(on: backend)
         guard case .page(let page) = response else { throw StorageError(.io, "unexpected response: \(response)") }
         #expect(page.entries.map(\.key) == Array(keys.prefix(limit)))
-        #expect(page.reach == (limit < 10 ? keys[limit - 1] : nil))
+        #expect(page.resumeAfter == (limit < 10 ? keys[limit - 1] : nil))
     }
 }

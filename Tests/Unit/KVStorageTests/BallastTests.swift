@@ -104,7 +104,7 @@ import Testing
         storage.commit()
         storage.journal.runWhileBusy()
         while let event = events.next() { storage.handle(event) }
-        #expect(storage.durable == storage.appended)
+        #expect(storage.durablePosition == storage.appendedPosition)
         disk.state.withLock {
             $0.space = Self.spacious
             $0.filesLeft = nil
@@ -206,7 +206,7 @@ import Testing
         #expect(storage.degradation?.code == .full && storage.isDiskLow)
         storage.put(partition, gone, record(gone, 2, nil), replacing: nil)
         work()
-        #expect(storage.flushedPosition == storage.appended && storage.degradation == nil)
+        #expect(storage.flushedPosition == storage.appendedPosition && storage.degradation == nil)
         let keys = backend.state.withLock { $0.batches }.map { batch in
             batch.compactMap { if case .put(_, let key, _) = $0 { key } else { nil } }
         }
@@ -282,7 +282,9 @@ import Testing
 
     private func journal(_ directory: DataDirectory) throws -> (Journal, entries: Int) {
         var entries = 0
-        let found = try JournalRecovery(files: directory.journal, directoryID: 7, segmentBytes: 1 << 20, applied: 0) {
+        let found = try JournalRecovery(
+            files: directory.journal, directoryID: 7, segmentBytes: 1 << 20, flushedPosition: 0
+        ) {
             _, _ in
             entries += 1
         }
@@ -291,7 +293,7 @@ import Testing
 
     private func write(_ position: UInt64, to journal: Journal) throws {
         let frame = JournalFrame(firstPosition: position)
-        _ = frame.append(node: "name", [1, 2, 3])
+        _ = frame.append(nodeMetadata: "name", [1, 2, 3])
         var frames = [frame][...]
         try journal.write(&frames) { _ in }
         journal.close()
@@ -325,7 +327,7 @@ import Testing
         let (third, found) = try journal(directory)
         #expect(found == 2)
         try third.release(upTo: 2)
-        try third.truncateForCleanStop(applied: 2)
+        try third.truncateForCleanStop(flushedPosition: 2)
         third.close()
         let last = try #require(try directory.journal.names().filter { $0.hasPrefix("segment-") }.max())
         var status = stat()

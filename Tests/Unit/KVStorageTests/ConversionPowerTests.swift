@@ -49,7 +49,7 @@ import Testing
     {
         try withStorage(path, type, stored.backend.reopened(), SimulatedDisk(image)) { storage, directory in
             var content = Content(
-                identity: directory.identity, position: storage.durable, note: try storage.node("note"))
+                identity: directory.identity, position: storage.durablePosition, note: try storage.nodeMetadata("note"))
             for index in 0..<Self.partitions {
                 let partition = PartitionID(UInt16(index))
                 content.digests.append(storage.digest(of: partition))

@@ -99,7 +99,7 @@ final class ConversionWorld {
 
     func content(_ path: String, _ type: String, _ stored: FakeBackendContent) throws -> Content {
         try withStorage(path, type, stored) { storage, directory in
-            var content = Content(identity: directory.identity, note: try storage.node("note"))
+            var content = Content(identity: directory.identity, note: try storage.nodeMetadata("note"))
             for index in 0..<ConversionWorld.partitions {
                 let partition = PartitionID(UInt16(index))
                 content.states.append(storage.state(of: partition))

@@ -147,12 +147,12 @@ struct CrashChecker {
     static func compare(
         _ storage: NodeStorage, _ contents: [StorageWorld.Content], from acknowledged: UInt64
     ) throws -> UInt64 {
-        let position = storage.durable
-        #expect(position == storage.appended)
+        let position = storage.durablePosition
+        #expect(position == storage.appendedPosition)
         try #require(position >= acknowledged, "acknowledged entries are gone")
         try #require(position < contents.count, "entries that were never staged")
         let expected = contents[Int(position)]
-        var found = StorageWorld.Content(node: try storage.node("identity"))
+        var found = StorageWorld.Content(node: try storage.nodeMetadata("identity"))
         for number in 0..<partitions {
             let partition = PartitionID(UInt16(number))
             let records = try storage.everything(partition, limit: 100)

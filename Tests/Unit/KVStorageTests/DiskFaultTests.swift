@@ -65,7 +65,7 @@ import Testing
             try world.run([.settle, .settle, .settle, .settle, .settle])
             if world.storage.failure == nil {
                 survived += 1
-                #expect(world.acknowledged == world.storage.appended, "call \(call)")
+                #expect(world.acknowledged == world.storage.appendedPosition, "call \(call)")
                 #expect(world.storage.degradation == nil, "call \(call)")
             }
             guard let last = world.recorder.takeAll().last else { continue }
@@ -87,7 +87,7 @@ import Testing
         try world.run([.tick, .put(0, "b"), .commit, .flusher, .events])
         #expect(world.storage.failure?.code == .poisoned)
         try world.run([.journal, .events, .settle])
-        #expect(world.storage.durable == 1)
+        #expect(world.storage.durablePosition == 1)
     }
 
     @Test func `a journal that is out of space continues in a segment that a flush has freed`() throws {
@@ -108,11 +108,11 @@ import Testing
     @Test func `a slow disk fills the overlay, and the backend receives no write before it is durable`() throws {
         let world = try StorageWorld()
         for number in 0..<600 { try world.run([.put(number % 2, "k\(number)"), .commit, .tick, .flusher, .events]) }
-        #expect(world.storage.isOverLimit)
+        #expect(world.storage.isOverOverlayLimit)
         #expect(world.acknowledged == 0)
         #expect(world.backend.state.withLock { $0.batches.isEmpty })
         try world.run([.settle, .tick, .settle])
         #expect(world.acknowledged == 600)
-        #expect(!world.storage.isOverLimit)
+        #expect(!world.storage.isOverOverlayLimit)
     }
 }

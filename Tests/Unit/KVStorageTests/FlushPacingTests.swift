@@ -90,7 +90,7 @@ import Testing
         for number in 0..<30 { try storage.write(partition, try key("k\(number)"), 1, "v") }
         backend.isHeld.update { $0 = true }
         storage.tick(nowMilliseconds: 2_000)
-        fixture.wait { $0.durable == $0.appended }
+        fixture.wait { $0.durablePosition == $0.appendedPosition }
         #expect(storage.view.isFlushing)
         return fixture
     }
@@ -113,7 +113,7 @@ import Testing
         let fixture = try flushing(backend)
         let storage = fixture.storage
         try storage.write(partition, try key("large"), 1, String(repeating: "x", count: 40 << 10))
-        #expect(!storage.isOverLimit)
+        #expect(!storage.isOverOverlayLimit)
         storage.tick(nowMilliseconds: storage.nowMilliseconds + 1)
         backend.isHeld.update { $0 = false }
         fixture.flush()

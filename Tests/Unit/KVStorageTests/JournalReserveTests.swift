@@ -149,7 +149,7 @@ import Testing
         let first = try openWithReserve()
         try write(first, frames: 2)
         files.state.withLock { $0.rejectsFiles = true }
-        #expect(throws: StorageError.self) { try first.truncateForCleanStop(applied: 2) }
+        #expect(throws: StorageError.self) { try first.truncateForCleanStop(flushedPosition: 2) }
         let recovery = try JournalTests.recover(files).recovery
         let journal = try Journal(
             recovery, segmentBytes: JournalTests.segmentBytes, reserveLengths: Self.length...Self.length

@@ -14,7 +14,7 @@ import Testing
         return counts.map { count in
             let frame = JournalFrame(firstPosition: position)
             for _ in 0..<count {
-                _ = frame.append(node: "n", Self.content(position, padding))
+                _ = frame.append(nodeMetadata: "n", Self.content(position, padding))
                 position += 1
             }
             return frame
@@ -33,10 +33,10 @@ import Testing
     static func recover(_ files: SimulatedDisk, applied: UInt64 = 0) throws -> Found {
         var values: [UInt64: [UInt8]] = [:]
         let recovery = try JournalRecovery(
-            files: files.journal, directoryID: 7, segmentBytes: segmentBytes, applied: applied
+            files: files.journal, directoryID: 7, segmentBytes: segmentBytes, flushedPosition: applied
         ) {
             position, entry throws(StorageError) in
-            if case .node(_, let bytes) = entry { values[position] = bytes }
+            if case .nodeMetadata(_, let bytes) = entry { values[position] = bytes }
         }
         return Found(recovery: recovery, values: values)
     }

@@ -17,10 +17,10 @@ import Testing
         let storage = fixture.storage
         try storage.write(partition, try key("a"), 1, "one")
         #expect(try storage.read(partition, try key("a"))?.value == Array("one".utf8))
-        #expect(storage.appended == 1)
-        #expect(storage.durable == 0)
+        #expect(storage.appendedPosition == 1)
+        #expect(storage.durablePosition == 0)
         fixture.sync()
-        #expect(storage.durable == 1)
+        #expect(storage.durablePosition == 1)
         try storage.stop()
     }
 
@@ -39,10 +39,10 @@ import Testing
         let again = try StorageFixture(place, backend: backend.reopened())
         #expect(again.storage.view.active.isEmpty)
         #expect(again.storage.flusher.flushCount == 0)
-        #expect(again.storage.appended == 52)
-        #expect(again.storage.durable == 52)
+        #expect(again.storage.appendedPosition == 52)
+        #expect(again.storage.durablePosition == 52)
         #expect(again.storage.state(of: partition) == state)
-        #expect(try again.storage.node("identity") == [1, 2, 3])
+        #expect(try again.storage.nodeMetadata("identity") == [1, 2, 3])
         #expect(again.storage.digest(of: partition) == digest(of: try again.storage.everything(partition)))
         try again.storage.stop()
     }
@@ -52,12 +52,12 @@ import Testing
         var last: UInt64 = 0
         for round in 0..<6 {
             let fixture = try StorageFixture(place, backend: backend)
-            #expect(fixture.storage.appended >= last)
+            #expect(fixture.storage.appendedPosition >= last)
             try fixture.storage.write(partition, try key("k"), UInt64(round + 1), "v")
             fixture.sync()
             if round == 3 { fixture.flush() }
-            #expect(fixture.storage.appended > last)
-            last = fixture.storage.durable
+            #expect(fixture.storage.appendedPosition > last)
+            last = fixture.storage.durablePosition
             if round % 2 == 0 { fixture.crash() } else { try fixture.storage.stop() }
             backend = backend.reopened()
         }
@@ -100,7 +100,7 @@ import Testing
         backend.isHeld.update { $0 = true }
         try change(40, 2)
         storage.tick(nowMilliseconds: storage.nowMilliseconds + 1000)
-        fixture.wait { $0.durable == $0.appended }
+        fixture.wait { $0.durablePosition == $0.appendedPosition }
         #expect(storage.view.isFlushing)
         try change(30, 3)
         try check()
@@ -305,7 +305,7 @@ import Testing
         fixture.sync()
         fixture.crash()
         let again = try StorageFixture(place, backend: FakeBackend(durable: false))
-        #expect(again.storage.appended == 1)
+        #expect(again.storage.appendedPosition == 1)
         #expect(try again.storage.everything(partition).isEmpty)
         try again.storage.stop()
     }

@@ -77,7 +77,7 @@ import Testing
             storage.tick(nowMilliseconds: turn * 100)
             // The test must not outpace a slow disk: entries that are not durable are not flushed, and the scrub waits
             // for flushes.
-            let isAhead = storage.appended > storage.durable + 200
+            let isAhead = storage.appendedPosition > storage.durablePosition + 200
             let events = fixture.events.wait { events -> [StorageEvent]? in
                 defer { events.removeAll() }
                 return events.isEmpty && isAhead ? nil : events
@@ -108,7 +108,7 @@ import Testing
         storage.tick(nowMilliseconds: 1)
         #expect(scrub.step() != .idle)
         for number in 0..<50 { try storage.write(partition, try key("k\(number)"), 1, "value") }
-        #expect(storage.isOverLimit)
+        #expect(storage.isOverOverlayLimit)
         storage.tick(nowMilliseconds: 2)
         #expect(scrub.step() == .idle)
         storage.commit()

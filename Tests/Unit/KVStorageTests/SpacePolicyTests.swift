@@ -43,12 +43,12 @@ import Testing
         return selected.first { !rule($0) }.map { "\($0)" }
     }
 
-    private func decide(_ state: Case) -> SpacePolicy.Decision { state.policy.decide(asLeader: state.write) }
+    private func decide(_ state: Case) -> SpacePolicy.Decision { state.policy.decideAsLeader(write: state.write) }
 
     @Test func `a full disk accepts deletes and notes while its journal works`() {
         let found = counterexample(
             where: { $0.policy.disk == .low && $0.write.kind != .values },
-            rule: { decide($0) == .accept && $0.policy.decide(asFollower: 0) == .accept })
+            rule: { decide($0) == .accept && $0.policy.decideAsFollower(valueBytes: 0) == .accept })
         #expect(found == nil)
     }
 
@@ -108,7 +108,7 @@ import Testing
     @Test func `a follower stores what a leader in the same state accepts`() {
         let found = counterexample(
             where: { decide($0) == .accept },
-            rule: { $0.policy.decide(asFollower: $0.write.kind == .values ? $0.write.bytes : 0) == .accept })
+            rule: { $0.policy.decideAsFollower(valueBytes: $0.write.kind == .values ? $0.write.bytes : 0) == .accept })
         #expect(found == nil)
     }
 
@@ -126,22 +126,23 @@ import Testing
 
     /// Nodes of both releases serve one partition during a rolling upgrade.
     @Test func `the decisions differ from those of release 0_3 in only two cases`() {
-        let differs: (Case) -> Bool = { decide($0) != ReleasedPolicy($0.policy).decide(asLeader: $0.write) }
+        let differs: (Case) -> Bool = { decide($0) != ReleasedPolicy($0.policy).decideAsLeader(write: $0.write) }
         let found = counterexample(where: differs) { policy, write in
             // The write buffer of a full disk would otherwise never be flushed.
             if policy.disk == .low, policy.writeBuffer == .overTwiceLimit {
-                return policy.decide(asLeader: write) == .accept
+                return policy.decideAsLeader(write: write) == .accept
             }
             // The reserves could not finish the write.
             guard let space = policy.space, write.bytes > space.journalReserveLeft ?? space.ballast * 3 / 4 else {
                 return false
             }
-            return policy.decide(asLeader: write) == .full && ReleasedPolicy(policy).decide(asLeader: write) == .accept
+            return policy.decideAsLeader(write: write) == .full
+                && ReleasedPolicy(policy).decideAsLeader(write: write) == .accept
         }
         #expect(found == nil)
         let asFollower = counterexample(
             where: {
-                ($0.policy.decide(asFollower: $0.write.bytes) != .accept)
+                ($0.policy.decideAsFollower(valueBytes: $0.write.bytes) != .accept)
                     != ReleasedPolicy($0.policy).isTooFull($0.write.bytes)
             },
             rule: { $0.policy.disk == .low && $0.policy.writeBuffer == .overTwiceLimit && $0.write.bytes == 0 })
@@ -155,7 +156,7 @@ private struct ReleasedPolicy {
 
     init(_ state: SpacePolicy) { self.state = state }
 
-    func decide(asLeader write: SpacePolicy.Write) -> SpacePolicy.Decision {
+    func decideAsLeader(write: SpacePolicy.Write) -> SpacePolicy.Decision {
         let (rejectsWrites, isAhead) = (state.disk != .writable, state.flushBacklog != .belowLimit)
         let (freesSpace, areNotes) = (write.kind == .deletes, write.kind != .values)
         if state.disk == .corrupt { return .corrupt }

@@ -26,7 +26,7 @@ import Testing
         try storage.write(partition, try key("c"), 1, "three")
         storage.commit()
         storage.tick(nowMilliseconds: 10_000)
-        #expect(storage.durable == 1)
+        #expect(storage.durablePosition == 1)
         #expect(throws: StorageError.self) { try storage.stop() }
         #expect(disk.state.withLock { $0.syncs } == syncs)
         let again = try StorageFixture(place, disk: disk, backend: FakeBackend())
@@ -44,12 +44,12 @@ import Testing
         storage.commit()
         fixture.wait { $0.degradation != nil }
         #expect(storage.degradation?.code == .full)
-        #expect(storage.durable == 0)
+        #expect(storage.durablePosition == 0)
         #expect(storage.failure == nil)
         #expect(try storage.read(partition, try key("k3")) != nil)
         disk.state.withLock { $0.isFull = false }
         fixture.sync()
-        #expect(storage.durable == 10)
+        #expect(storage.durablePosition == 10)
         fixture.wait { $0.degradation == nil }
         try storage.stop()
     }
@@ -99,7 +99,7 @@ import Testing
         fixture.wait { $0.failure != nil }
         storage.put(partition, try key("b"), record(try key("b"), 1, "v"), replacing: nil)
         storage.commit()
-        #expect(storage.durable == 1)
+        #expect(storage.durablePosition == 1)
         #expect { try storage.stop() } throws: { ($0 as? StorageError)?.code == .poisoned }
         let again = try StorageFixture(place, backend: backend.reopened())
         #expect(try again.storage.read(partition, try key("a")) != nil)
@@ -112,16 +112,16 @@ import Testing
         let storage = fixture.storage
         backend.isHeld.update { $0 = true }
         for number in 0..<1000 { try storage.write(partition, try key("k\(number)"), 1, "v") }
-        #expect(storage.isOverLimit)
+        #expect(storage.isOverOverlayLimit)
         storage.commit()
         #expect(storage.view.isFlushing)
         backend.isHeld.update { $0 = false }
         fixture.flush()
-        #expect(!storage.isOverLimit)
+        #expect(!storage.isOverOverlayLimit)
         // Rewriting one key repeatedly takes no memory, but it takes journal space.
         backend.isHeld.update { $0 = true }
         for number in 0..<7000 { try storage.write(partition, try key("k"), UInt64(number + 2), "v") }
-        #expect(storage.isOverLimit)
+        #expect(storage.isOverOverlayLimit)
         backend.isHeld.update { $0 = false }
         try storage.stop()
     }
@@ -142,8 +142,8 @@ import Testing
                 }
                 storage.commit()
                 storage.tick(nowMilliseconds: UInt64(batch + 1) * 10)
-                if batch % 8 == 0 { fixture.wait { $0.durable > started || $0.failure != nil } }
-                if storage.isOverLimit { fixture.wait { !$0.isOverLimit || $0.failure != nil } }
+                if batch % 8 == 0 { fixture.wait { $0.durablePosition > started || $0.failure != nil } }
+                if storage.isOverOverlayLimit { fixture.wait { !$0.isOverOverlayLimit || $0.failure != nil } }
             }
             fixture.sync()
             #expect(storage.failure == nil)
@@ -152,7 +152,7 @@ import Testing
             backend = backend.reopened()
         }
         let fixture = try StorageFixture(place, backend: backend, settings: settings)
-        #expect(fixture.storage.durable == counter)
+        #expect(fixture.storage.durablePosition == counter)
         for number in (counter - 996)...counter {
             let found = try fixture.storage.version(PartitionID(UInt16(number % 4)), try key("k\(number % 997)"))
             #expect(found?.sequence == number)

@@ -56,12 +56,12 @@ final class StorageFixture {
     /// Commits, and waits until everything is durable or the storage has failed.
     func sync() {
         storage.commit()
-        wait { $0.durable == $0.appended || $0.failure != nil }
+        wait { $0.durablePosition == $0.appendedPosition || $0.failure != nil }
     }
 
     /// Flushes everything staged so far, or waits until that has failed.
     func flush() {
-        let target = storage.appended
+        let target = storage.appendedPosition
         var now: UInt64 = storage.nowMilliseconds
         wait { storage in
             now += 100

@@ -118,11 +118,11 @@ final class StorageWorld {
     }
 
     private func handle(_ event: StorageEvent) {
-        let before = storage.durable
+        let before = storage.durablePosition
         let hadFailed = storage.failure != nil
         storage.handle(event)
-        #expect(!hadFailed || storage.durable == before, "acknowledged after a failure")
-        recorder.acknowledge(storage.durable)
+        #expect(!hadFailed || storage.durablePosition == before, "acknowledged after a failure")
+        recorder.acknowledge(storage.durablePosition)
     }
 
     private func restart() throws {

@@ -41,7 +41,7 @@ import Testing
         fixture.wait { storage in
             now += 500
             storage.tick(nowMilliseconds: now)
-            return storage.hang != nil
+            return storage.backendHangError != nil
         }
         #expect(storage.degradation?.code == .inUse && storage.failure == nil)
         backend.isHeld.update { $0 = false }
@@ -106,12 +106,12 @@ import Testing
         storage.tick(nowMilliseconds: 1)
         storage.tick(nowMilliseconds: 100)
         fixture.wait { $0.degradation != nil }
-        #expect(!storage.isStuck)
+        #expect(!storage.isBackendBlockingWrites)
         for number in 0..<1000 { try storage.write(partition, try Key("k\(number)"), 1, "v") }
-        #expect(storage.isStuck)
+        #expect(storage.isBackendBlockingWrites)
         backend.state.withLock { $0.failures = [] }
         fixture.flush()
-        #expect(!storage.isStuck && storage.degradation == nil)
+        #expect(!storage.isBackendBlockingWrites && storage.degradation == nil)
         try storage.stop()
     }
 

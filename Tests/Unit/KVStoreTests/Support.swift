@@ -104,7 +104,7 @@ final class FaultyBackend: StorageBackend {
     private let isClosed = Atomic(false)
 
     init(partitions: Int, durable: Bool, faults: Faults) {
-        base = MemoryBackend(partitions: partitions)
+        base = MemoryBackend(partitionCount: partitions)
         self.faults = faults
         capabilities = BackendCapabilities(atomicBatches: true, durable: durable, orderedScan: true)
         faults.opened.add(1, ordering: .relaxed)

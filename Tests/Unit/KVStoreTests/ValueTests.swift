@@ -160,7 +160,7 @@ private final class FailingConnection: StoreConnection {
         throw unused
     }
     func page(of: ListingRequest, after: String) throws(StoreError) -> ListingPage { throw unused }
-    func scan(_ keys: KeySelection, deletes: Bool, total: inout Int) throws(StoreError) { throw unused }
+    func countOrDelete(_ keys: KeySelection, deletes: Bool, total: inout Int) throws(StoreError) { throw unused }
     func watch(_: WatchTarget, after: String?, _: RetryBudget) throws(StoreError) -> any WatchSource { throw unused }
 
     func transaction(

@@ -22,7 +22,7 @@ import KVPeers
                 for side in 0...1 where !closed[side] {
                     let action = sides[side].tick(
                         now: .uptimeNanoseconds(ticks * 50_000_000), KeepAlive.Intervals(PeerNetworkSettings()),
-                        mayIdle: mayIdle, isIdleRound: ticks % 10 == 0)
+                        mayIdle: mayIdle, isIdlePingTick: ticks % 10 == 0)
                     closed[side] = action == .close
                     guard action != .none, action != .close else { continue }
                     pings[side] += 1

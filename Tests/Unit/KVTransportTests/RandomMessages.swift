@@ -240,8 +240,9 @@ struct RandomMessages {
         case 12: return .outcome(.rejected(.failed))
         case 13: return .outcome(.rejected(.full))
         case 14:
-            let reach = flag() ? self.key() : nil
-            return .list(records(), reach: reach, unavailable: (0..<number(below: 5)).map { _ in partition() })
+            let resumeAfter = flag() ? self.key() : nil
+            return .list(
+                records(), resumeAfter: resumeAfter, unavailable: (0..<number(below: 5)).map { _ in partition() })
         case 15: return .replica(.holds(record(key), isLeader: flag()))
         case 16: return .replica(.missing(isLeader: flag()))
         case 17: return .replica(.corruptRecord(isLeader: flag()))

@@ -26,25 +26,27 @@ extension ConformanceSuite {
                 try store.expect(store.read(key) == record, "a read does not return the last write of its key")
             }
         }
-        try store.withLikelyCause(.borrowedBytes) { try roundTrip((key, [1, 0, 2])) }
-        try store.withLikelyCause(.absentKey) { try store.expectEqual(store.read(absent), nil, "an absent key") }
+        try store.withLikelyCause(.mishandledBytes) { try roundTrip((key, [1, 0, 2])) }
+        try store.withLikelyCause(.mishandledAbsentKey) {
+            try store.expectEqual(store.read(absent), nil, "an absent key")
+        }
         try store.withLikelyCause(.noOverwrite) { try roundTrip((key, [3])) }
-        try store.withLikelyCause(.delete) {
+        try store.withLikelyCause(.mishandledDelete) {
             for key in [key, absent] { try store.backend.apply([.purge(key.partition, key)]) }
             try store.expectEqual(store.read(key), nil, "a deleted key")
         }
         let longPrefix: String = "{t}" + String(repeating: "k", count: Key.maximumLength - 4)
-        try store.withLikelyCause(.keyIdentity) {
+        try store.withLikelyCause(.inexactKeyComparison) {
             try roundTrip((Key("{t}x"), [1]), (Key("{t}X"), [2]), (Key("{t}x "), [3]))
             try roundTrip((Key(longPrefix + "1"), [4]), (Key(longPrefix + "2"), [5]))
         }
-        try store.withLikelyCause(.longValue) { try roundTrip((key, [UInt8](repeating: 7, count: 1 << 20))) }
+        try store.withLikelyCause(.truncatedValue) { try roundTrip((key, [UInt8](repeating: 7, count: 1 << 20))) }
     }
 
     private static func checkScans(_ store: ConformanceStore) throws {
         let first = try Key("{t}m")
         try store.put(first, [1])
-        try store.withLikelyCause(.scanStart) {
+        try store.withLikelyCause(.wrongScanStart) {
             try store.expectEqual(store.keys(first.partition, prefix: "{t}m"), [first], "a scan from the only key")
             let nextPage: ScanPage = try store.backend.scan(
                 ScanRequest(partition: first.partition, after: first, limit: 1))
@@ -52,10 +54,10 @@ extension ConformanceSuite {
         }
         let keys: [Key] = try [first] + ["{t}é", "{t}aa", "{t}z", "{t}B"].map { try Key($0) }
         for key in keys.dropFirst() { try store.put(key, [1]) }
-        try store.withLikelyCause(.scanOrder) {
+        try store.withLikelyCause(.wrongScanOrder) {
             try store.expectEqual(store.keys(first.partition), keys.sorted(), "the keys")
         }
-        try store.withLikelyCause(.scanStop) {
+        try store.withLikelyCause(.ignoredScanStop) {
             let page: ScanPage = try store.backend.scan(ScanRequest(partition: first.partition, limit: 1))
             try store.expectEqual(page.entries.map(\.key), [keys.sorted()[0]], "a page of one key")
         }
@@ -96,9 +98,9 @@ extension ConformanceSuite {
     private static func checkLargestBatch(_ store: ConformanceStore) throws {
         let sizeFactor: Int =
             store.backend.capabilities.atomicBatches || store.suite.isLong ? BackendRequestLimits.urgentBatchFactor : 1
-        let records: Int = sizeFactor == 1 ? 1_000 : BackendRequestLimits.batchOperations * sizeFactor
+        let recordCount: Int = sizeFactor == 1 ? 1_000 : BackendRequestLimits.batchOperations * sizeFactor
         _ = try writeBatch(
-            store, recordCount: records,
+            store, recordCount: recordCount,
             totalBytes: BackendRequestLimits.batchBytes * (store.suite.isLong ? sizeFactor : 1))
     }
 

@@ -11,7 +11,7 @@ struct CrashCheck {
     let workload: Workload
     private let keys: [Key]
     /// The expected content before each batch, and after the last batch.
-    private let expectedStates: [ReferenceState]
+    private let expectedContents: [ReferenceState]
 
     init(_ factory: BackendFactory, _ options: [String: OptionValue], _ model: CrashModel, _ workload: Workload) {
         self.factory = factory
@@ -19,10 +19,10 @@ struct CrashCheck {
         self.model = model
         self.workload = workload
         keys = workload.keys
-        expectedStates = workload.batches.reduce(into: [ReferenceState()]) { expectedStates, batch in
-            var next = expectedStates[expectedStates.count - 1]
+        expectedContents = workload.batches.reduce(into: [ReferenceState()]) { expectedContents, batch in
+            var next = expectedContents[expectedContents.count - 1]
             next.apply(batch)
-            expectedStates.append(next)
+            expectedContents.append(next)
         }
     }
 
@@ -38,7 +38,7 @@ struct CrashCheck {
             let found = try readContent(backend)
             let isAtomic = backend.capabilities.atomicBatches
             try compare(
-                found, requiredState(at: state.moment), isAtomic: isAtomic,
+                found, requiredContent(at: state.moment), isAtomic: isAtomic,
                 hasOutOfOrderLoss: !state.lostEntryChanges.isEmpty
             )
             try checkNextBatch(&backend, context, from: found)
@@ -49,29 +49,29 @@ struct CrashCheck {
         }
     }
 
-    private func openStore(_ context: BackendContext, _ problem: String) throws -> any StorageBackend {
+    private func openStore(_ context: BackendContext, _ failureText: String) throws -> any StorageBackend {
         do {
             ConformanceWorker.waitForSpawningWorkers()
             return try factory.open(context)
         } catch {
-            throw ConformanceFailure(Mistake.tornWrite.explaining("the store \(problem): \(error)"))
+            throw ConformanceFailure(Mistake.tornWrite.explaining("the store \(failureText): \(error)"))
         }
     }
 
     private func readContent(_ backend: any StorageBackend) throws -> ReferenceState {
-        try ReferenceState(reading: backend, keys: keys, names: Workload.metadataNames)
+        try ReferenceState(reading: backend, keys: keys, metadataNames: Workload.metadataNames)
     }
 
     /// The content that must survive a power cut at `moment` (`before`), and the batch that the cut interrupts, if any.
     /// Parts of that batch may survive too.
-    private func requiredState(at moment: Int) -> (before: ReferenceState, batch: [StorageOperation]?) {
+    private func requiredContent(at moment: Int) -> (before: ReferenceState, batch: [StorageOperation]?) {
         let batchInProgress = model.batchInProgress(at: moment)
-        guard let recovered = model.recoveredOperationCount(at: moment) else {
+        guard let recoveredCount = model.recoveredOperationCount(at: moment) else {
             return (
-                expectedStates[model.acknowledgedBatchCount(at: moment)], batchInProgress.map { workload.batches[$0] }
+                expectedContents[model.acknowledgedBatchCount(at: moment)], batchInProgress.map { workload.batches[$0] }
             )
         }
-        var before = workload.state(afterOperations: recovered)
+        var before = workload.state(afterOperations: recoveredCount)
         if model.acknowledgedBatchCount(at: moment) > workload.batches.count { before.apply(workload.restartBatch) }
         return (before, batchInProgress == nil ? nil : workload.restartBatch)
     }
@@ -81,32 +81,31 @@ struct CrashCheck {
     /// interrupted.
     func checkRecoveredState(isAtomic: Bool) throws {
         guard let moment = model.moments.first(where: { model.recoveredOperationCount(at: $0) != nil }),
-            let recovered = model.recoveredOperationCount(at: moment)
+            let recoveredCount = model.recoveredOperationCount(at: moment)
         else { return }
-        let found = workload.state(afterOperations: recovered)
-        try compare(found, requiredState(at: moment - 1), isAtomic: isAtomic, hasOutOfOrderLoss: false)
+        let found = workload.state(afterOperations: recoveredCount)
+        try compare(found, requiredContent(at: moment - 1), isAtomic: isAtomic, hasOutOfOrderLoss: false)
     }
 
     /// Checks that `found` is the content that must have survived, plus a permitted part of the interrupted batch.
     /// - Parameter hasOutOfOrderLoss: whether entries of one directory survived although earlier entries of another
     ///   directory were lost. In that case, any subset of a non-atomic batch may be present.
     private func compare(
-        _ found: ReferenceState, _ guarantee: (before: ReferenceState, batch: [StorageOperation]?), isAtomic: Bool,
+        _ found: ReferenceState, _ required: (before: ReferenceState, batch: [StorageOperation]?), isAtomic: Bool,
         hasOutOfOrderLoss: Bool
     ) throws {
-        let before = guarantee.before
+        let before = required.before
         if found == before { return }
-        guard let batch = guarantee.batch else {
+        guard let batch = required.batch else {
             throw ConformanceFailure(Mistake.noSync.explaining(found.difference(from: before) ?? "the content differs"))
         }
-        let intermediateStates = Workload.states(of: batch, after: before)
-        if found == intermediateStates[intermediateStates.count - 1] || !isAtomic && intermediateStates.contains(found)
-        {
+        let partialContents = Workload.states(of: batch, after: before)
+        if found == partialContents[partialContents.count - 1] || !isAtomic && partialContents.contains(found) {
             return
         }
-        if hasOutOfOrderLoss, !isAtomic, found.isMixture(of: intermediateStates) { return }
-        let remainingDifference = intermediateStates.compactMap { found.difference(from: $0) }.last ?? ""
-        let mistake: Mistake = isAtomic && found.isMixture(of: intermediateStates) ? .notAtomic : .noSync
+        if hasOutOfOrderLoss, !isAtomic, found.isMixture(of: partialContents) { return }
+        let remainingDifference = partialContents.compactMap { found.difference(from: $0) }.last ?? ""
+        let mistake: Mistake = isAtomic && found.isMixture(of: partialContents) ? .notAtomic : .noSync
         throw ConformanceFailure(
             mistake.explaining(
                 "\(found.difference(from: before) ?? ""); nor does the content match the interrupted batch applied "

@@ -9,7 +9,7 @@ struct CrashModel {
     /// The indexes of the events that change directory entries.
     let entryChangeEvents: [Int]
     /// For each event, the index of the barrier that made it durable, or `Int.max` if none did.
-    private let durableFrom: [Int]
+    private let barrierIndexByEvent: [Int]
     /// For each moment, the number of directory entry changes that are durable.
     private let durableEntryChangeCounts: [Int]
     /// For each moment: the number of acknowledged batches, the batch in progress, and the value of
@@ -23,7 +23,7 @@ struct CrashModel {
     init(_ trace: DiskTrace) {
         self.trace = trace
         var entryChangeEvents: [Int] = []
-        var durableFrom = [Int](repeating: .max, count: trace.events.count)
+        var barrierIndexByEvent = [Int](repeating: .max, count: trace.events.count)
         var durableEntryChangeCounts = [0]
         var progress: [(acknowledged: Int, batchInProgress: Int?, recovered: Int?)] = [(0, nil, nil)]
         var unsyncedEvents: [Int] = []
@@ -31,16 +31,18 @@ struct CrashModel {
             var durableCount = durableEntryChangeCounts[index]
             var (acknowledged, batchInProgress, recovered) = progress[index]
             switch event {
-            case .sync(let barrier, let covered):
+            case .sync(let barrier, let coveredEventCount):
                 unsyncedEvents.removeAll { earlier in
-                    guard earlier < covered, barrier.covers(trace.events[earlier], at: earlier) else { return false }
-                    durableFrom[earlier] = index
+                    guard earlier < coveredEventCount, barrier.covers(trace.events[earlier], at: earlier) else {
+                        return false
+                    }
+                    barrierIndexByEvent[earlier] = index
                     return true
                 }
-                if let last = entryChangeEvents.lastIndex(where: { durableFrom[$0] <= index }) {
+                if let last = entryChangeEvents.lastIndex(where: { barrierIndexByEvent[$0] <= index }) {
                     durableCount = max(durableCount, last + 1)
                 }
-            case .mark(.begin(let batch)): batchInProgress = batch
+            case .mark(.applying(let batch)): batchInProgress = batch
             case .mark(.acknowledged(let batch)): (acknowledged, batchInProgress) = (batch + 1, nil)
             case .mark(.recovered(let operations)): (batchInProgress, recovered) = (nil, operations)
             case .mark: break
@@ -52,7 +54,7 @@ struct CrashModel {
             progress.append((acknowledged, batchInProgress, recovered))
         }
         self.entryChangeEvents = entryChangeEvents
-        self.durableFrom = durableFrom
+        self.barrierIndexByEvent = barrierIndexByEvent
         self.durableEntryChangeCounts = durableEntryChangeCounts
         self.progress = progress
     }
@@ -75,7 +77,7 @@ struct CrashModel {
         return min(durableEntryChangeCounts[moment], low)...low
     }
 
-    func isDurable(_ event: Int, at moment: Int) -> Bool { durableFrom[event] < moment }
+    func isDurable(_ event: Int, at moment: Int) -> Bool { barrierIndexByEvent[event] < moment }
 
     /// The directory entry changes among the first `count` that a power cut can undo, grouped by directory.
     func unsyncedEntryChanges(_ count: Int, at moment: Int) -> [Set<Int>] {
@@ -90,12 +92,12 @@ struct CrashModel {
     }
 
     /// Whether the barrier (sync) at `index` made at least one event durable that was not durable before.
-    func isEffective(barrier index: Int) -> Bool { durableFrom.contains(index) }
+    func isEffective(barrier index: Int) -> Bool { barrierIndexByEvent.contains(index) }
 
     /// The paths of the directories and files in the store's directory after the first `count` directory entry changes,
     /// in an order in which they can be created.
     /// - Parameter lostEntryChanges: the changes among the first `count` that are lost.
-    func tree(
+    func survivingPaths(
         afterEntryChanges count: Int, without lostEntryChanges: Set<Int> = []
     ) -> (directories: [String], files: [(path: String, file: DiskObjectID)]) {
         var entries: [DiskObjectID: [String: DiskObjectID]] = [0: [:]]
@@ -183,7 +185,7 @@ struct CrashState {
     }
 
     /// The numbers of the 512-byte sectors in which no byte of a torn write survives.
-    static func lostSectors(of count: Int, at offset: Int, _ tear: Tear) -> Range<Int> {
+    static func lostSectors(byteCount count: Int, at offset: Int, _ tear: Tear) -> Range<Int> {
         let boundary = offset + (tearOffset(offset, count) ?? 0)
         let end = (offset + max(count, 1) - 1) / 512 + 1
         return switch tear {

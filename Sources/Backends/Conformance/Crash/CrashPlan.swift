@@ -70,7 +70,7 @@ struct CrashPlan {
     // MARK: The states at one moment
 
     private mutating func addStates(_ moment: Int, _ entryChangeCount: Int) {
-        let files = Set(model.tree(afterEntryChanges: entryChangeCount).files.map(\.file))
+        let files = Set(model.survivingPaths(afterEntryChanges: entryChangeCount).files.map(\.file))
         var signature = hash(UInt64(entryChangeCount) << 32 | UInt64(model.acknowledgedBatchCount(at: moment)), 1)
         if let batchInProgress = model.batchInProgress(at: moment) { signature ^= hash(UInt64(batchInProgress), 2) }
         if let recovered = model.recoveredOperationCount(at: moment) { signature ^= hash(UInt64(recovered), 8) }
@@ -116,7 +116,7 @@ struct CrashPlan {
         var state = state
         state.tornWrites = [event: tear]
         guard case .write(let file, let offset, let bytes) = model.trace.events[event] else { return state }
-        let sectors = CrashState.lostSectors(of: bytes.count, at: offset, tear)
+        let sectors = CrashState.lostSectors(byteCount: bytes.count, at: offset, tear)
         for later in unsynced where later > event {
             guard case .write(file, let start, let laterBytes) = model.trace.events[later], !laterBytes.isEmpty else {
                 continue
@@ -154,6 +154,8 @@ struct CrashPlan {
         if isLikely { likelyStates.append(state) } else { unlikelyStates.append(state) }
     }
 
+    /// Hashes one component of a signature. `kind` is an arbitrary tag that distinguishes equal numbers with different
+    /// meanings.
     private func hash(_ number: UInt64, _ kind: UInt64) -> UInt64 {
         var random = SplitMix64(seed: number &* 16 &+ kind)
         return random.next()

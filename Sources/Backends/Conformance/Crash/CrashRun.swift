@@ -21,10 +21,10 @@ struct CrashRun {
         var plan = CrashPlan(
             model, seed: suite.seed, maximumStateCount: suite.isLong ? 20_000 : 300, isLong: suite.isLong)
         let states = plan.states()
-        let images = try ScratchDirectory.inMemory(for: suite)
+        let imageScratch = try ScratchDirectory.preferringMemory(for: suite)
         let check = CrashCheck(suite.factory, suite.options, model, workload)
         for (number, state) in states.enumerated() {
-            try check.check(state, in: images.makeEmptySubdirectory("image"))
+            try check.check(state, in: imageScratch.makeEmptySubdirectory("image"))
             store.figures.crashStates += 1
             if (number + 1) % max(100, states.count / 10) == 0 {
                 suite.progress("\(number + 1) of \(states.count) power cuts")
@@ -37,7 +37,7 @@ struct CrashRun {
         let directory = try scratch.makeEmptySubdirectory("store")
         let recorder = try suite.makeRecorder(for: directory)
         let job = suite.job(.workload, in: directory, isLong: suite.isLong)
-        try TracedRun.run(suite.worker, job, scratch: "\(scratch.path)/worker", recorder)
+        try TracedRun.run(suite.worker, job, outputPathPrefix: "\(scratch.path)/worker", recorder)
         if let gap = recorder.trace.gaps.first { throw ConformanceSkip("the trace is incomplete: \(gap)") }
         return recorder.trace
     }
@@ -57,15 +57,16 @@ enum TracedRun {
     /// - Throws: `ConformanceFailure` if the worker fails, or exits before finishing its job.
     @discardableResult
     static func run(
-        _ worker: ConformanceWorker?, _ job: WorkerJob, scratch: String, _ observer: any TraceObserver
+        _ worker: ConformanceWorker?, _ job: WorkerJob, outputPathPrefix: String, _ observer: any TraceObserver
     ) throws -> [ProgressMark] {
-        let (marks, end, errorOutput) = try runUnchecked(worker, job, scratch: scratch, observer)
-        return try WorkerOutcome.check(marks, end, errorOutput)
+        let (marks, workerExit, errorOutput) = try runUnchecked(
+            worker, job, outputPathPrefix: outputPathPrefix, observer)
+        return try WorkerOutcome.check(marks, workerExit, errorOutput)
     }
 
     /// Like `run`, but does not check how the worker exited.
     static func runUnchecked(
-        _ worker: ConformanceWorker?, _ job: WorkerJob, scratch: String, _ observer: any TraceObserver
+        _ worker: ConformanceWorker?, _ job: WorkerJob, outputPathPrefix: String, _ observer: any TraceObserver
     ) throws -> (marks: [ProgressMark], end: WorkerExit, errorOutput: String) {
         guard let worker else { throw ConformanceSkip("no worker is configured") }
         let observer = UncheckedBox<any TraceObserver>(observer)
@@ -74,9 +75,11 @@ enum TracedRun {
         // child processes.
         try Threads.run([
             {
-                let process = try WorkerProcess(worker, job, scratch: scratch)
-                let end = try Tracer(observer.value).run(process)
-                result.value = (process.writtenMarks.compactMap { ProgressMark($0) }, end, process.errorOutputSuffix)
+                let process = try WorkerProcess(worker, job, outputPathPrefix: outputPathPrefix)
+                let workerExit = try Tracer(observer.value).run(process)
+                result.value = (
+                    process.writtenMarks.compactMap { ProgressMark($0) }, workerExit, process.errorOutputSuffix
+                )
             }
         ])
         guard let result = result.value else { throw ConformanceFailure("the worker returned no result") }
@@ -93,15 +96,16 @@ enum TracedRun {
 
 /// Decides from a worker's marks (progress reports) and exit status whether the worker succeeded.
 enum WorkerOutcome {
-    static func check(_ marks: [ProgressMark], _ end: WorkerExit, _ errorOutput: String) throws -> [ProgressMark] {
+    static func check(_ marks: [ProgressMark], _ workerExit: WorkerExit, _ errorOutput: String) throws -> [ProgressMark]
+    {
         for mark in marks {
             if case .failed(let message) = mark { throw ConformanceFailure(message) }
         }
-        guard end.isSuccess, marks.last == .finished else {
+        guard workerExit.isSuccess, marks.last == .finished else {
             let last = marks.last { if case .note = $0 { false } else { true } }
             throw ConformanceFailure(
                 """
-                the backend process did not finish: \(end)\(errorOutput); its last report was \
+                the backend process did not finish: \(workerExit)\(errorOutput); its last report was \
                 \"\(last?.text ?? "nothing")\"
                 """)
         }

@@ -8,15 +8,15 @@ struct DiskImage {
     /// Writes the files and directories of `state`.
     /// - Parameter directory: an existing, empty directory.
     func write(_ state: CrashState, to directory: String) throws {
-        let tree = model.tree(afterEntryChanges: state.entryChangeCount, without: state.lostEntryChanges)
-        for path in tree.directories where mkdir("\(directory)/\(path)", 0o700) != 0 {
+        let paths = model.survivingPaths(afterEntryChanges: state.entryChangeCount, without: state.lostEntryChanges)
+        for path in paths.directories where mkdir("\(directory)/\(path)", 0o700) != 0 {
             throw DiskImage.failure("a directory", path)
         }
         var changes: [DiskObjectID: [Int]] = [:]
         for event in 0..<state.moment where !state.lostEvents.contains(event) {
             if let file = model.trace.events[event].file { changes[file, default: []].append(event) }
         }
-        for (path, file) in tree.files {
+        for (path, file) in paths.files {
             let descriptor = open("\(directory)/\(path)", O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
             guard descriptor >= 0 else { throw DiskImage.failure("a file", path) }
             defer { close(descriptor) }

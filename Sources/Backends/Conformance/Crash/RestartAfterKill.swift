@@ -17,7 +17,7 @@ struct RestartAfterKill {
         suite = store.suite
         workload = Workload(seed: suite.seed, isLong: false)
         scratch = try ScratchDirectory(in: suite.temporaryFolder)
-        imageScratch = try ScratchDirectory.inMemory(for: suite)
+        imageScratch = try ScratchDirectory.preferringMemory(for: suite)
     }
 
     func run() throws {
@@ -56,7 +56,7 @@ struct RestartAfterKill {
         let directory = try scratch.makeEmptySubdirectory("store")
         let observer = KillObserver(try suite.makeRecorder(for: directory), targetSyncNumber: target)
         let outcome = try TracedRun.runUnchecked(
-            suite.worker, suite.job(.workload, in: directory), scratch: "\(scratch.path)/worker", observer)
+            suite.worker, suite.job(.workload, in: directory), outputPathPrefix: "\(scratch.path)/worker", observer)
         if !observer.hasKilled { _ = try WorkerOutcome.check(outcome.marks, outcome.end, outcome.errorOutput) }
         return observer
     }
@@ -73,7 +73,8 @@ struct RestartAfterKill {
         let killMoment = recorder.trace.events.count
         recorder.ignoresSyncs = false
         try TracedRun.run(
-            suite.worker, suite.job(.secondLife, in: directory), scratch: "\(scratch.path)/worker", recorder)
+            suite.worker, suite.job(.restartAfterKill, in: directory), outputPathPrefix: "\(scratch.path)/worker",
+            recorder)
         if let gap = recorder.trace.gaps.first { throw ConformanceSkip("the trace is incomplete: \(gap)") }
         let model = CrashModel(recorder.trace)
         let check = CrashCheck(suite.factory, suite.options, model, workload)

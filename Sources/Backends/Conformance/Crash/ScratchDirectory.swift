@@ -27,7 +27,7 @@ final class ScratchDirectory {
 
     /// Creates a scratch directory for data that need not be durable. The directory is in `/dev/shm` if `/dev/shm` is
     /// available and the backend works there, and otherwise in the suite's temporary directory.
-    static func inMemory(for suite: ConformanceSuite) throws -> ScratchDirectory {
+    static func preferringMemory(for suite: ConformanceSuite) throws -> ScratchDirectory {
         if access("/dev/shm", W_OK) == 0 {
             let directory = try ScratchDirectory(in: "/dev/shm")
             let context = BackendContext(

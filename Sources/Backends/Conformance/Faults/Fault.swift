@@ -6,15 +6,15 @@ import KVProtocols
 enum FaultKind: String, CaseIterable {
     /// The disk is full: starting at one call, all calls that need space fail until the backend's current operation
     /// ends.
-    case full
-    /// Like `full`, but the first failing write is a short write that stores half of its bytes.
-    case cutShort
+    case diskFull = "full"
+    /// Like `diskFull`, but the first failing write is a short write that stores half of its bytes.
+    case shortWrite = "cutShort"
     /// One call fails for lack of space, and the next succeeds.
-    case fullOnce
+    case diskFullOnce = "fullOnce"
     /// A sync that would have made something durable fails once.
     case failedSync
     /// One call that opens a file fails for lack of file descriptors.
-    case descriptors
+    case outOfDescriptors = "descriptors"
     /// One call that reads a file or lists a directory fails.
     case failedRead
     /// One call that removes a file or directory fails.
@@ -23,18 +23,18 @@ enum FaultKind: String, CaseIterable {
     /// The `errno` with which the affected system calls fail.
     var errorNumber: Int32 {
         switch self {
-        case .full, .cutShort, .fullOnce: ENOSPC
+        case .diskFull, .shortWrite, .diskFullOnce: ENOSPC
         case .failedSync, .failedRead, .failedRemoval: EIO
-        case .descriptors: EMFILE
+        case .outOfDescriptors: EMFILE
         }
     }
 
     /// The error codes with which a backend may reject a batch after this fault.
     var allowedErrorCodes: [String] {
         switch self {
-        case .full, .cutShort, .fullOnce: ["full", "poisoned"]
+        case .diskFull, .shortWrite, .diskFullOnce: ["full", "poisoned"]
         case .failedSync: ["poisoned"]
-        case .descriptors: ["io", "full", "poisoned", "unsupported", "in_use"]
+        case .outOfDescriptors: ["io", "full", "poisoned", "unsupported", "in_use"]
         case .failedRead: ["io", "damaged", "poisoned"]
         case .failedRemoval: ["io", "poisoned"]
         }
@@ -110,9 +110,9 @@ final class FaultObserver: TraceObserver {
         // The data of a failed synchronous write is visible but not on disk, as when the device fails after the kernel
         // has copied the data.
         if kind == .failedSync, recorder.classifySync(call) == true { return .failAfterCall(kind.errorNumber) }
-        isDiskFull = kind == .full || kind == .cutShort
-        if kind == .cutShort, call.kind == .write || call.kind == .pwrite, call.integer(2) > 1 {
-            return .shorten(call.integer(2) / 2)
+        isDiskFull = kind == .diskFull || kind == .shortWrite
+        if kind == .shortWrite, call.kind == .write || call.kind == .pwrite, call.intArgument(2) > 1 {
+            return .shorten(call.intArgument(2) / 2)
         }
         return .fail(kind.errorNumber)
     }
@@ -138,8 +138,8 @@ final class FaultObserver: TraceObserver {
         for event in recorder.trace.events.reversed() {
             guard case .mark(let mark) = event else { continue }
             switch mark {
-            case .begin, .opening, .closing: return mark
-            case .reading: return kind == .descriptors || kind == .failedRead ? mark : nil
+            case .applying, .opening, .closing: return mark
+            case .reading: return kind == .outOfDescriptors || kind == .failedRead ? mark : nil
             case .note: continue
             default: return nil
             }
@@ -153,10 +153,12 @@ final class FaultObserver: TraceObserver {
         let directoryEntry: (directory: DiskObjectID, name: String)?
         switch call.kind {
         case .open, .creat, .rename, .mkdir, .link, .unlink, .rmdir, .setxattr:
-            directoryEntry = recorder.directoryEntry(call, path: 0)
+            directoryEntry = recorder.directoryEntry(call, pathArgument: 0)
         case .openat, .openat2, .renameat, .renameat2, .mkdirat, .linkat, .unlinkat:
-            directoryEntry = recorder.directoryEntry(call, path: 1, from: 0)
-        default: return recorder.objectOfDescriptor(call, 0).flatMap { recorder.trace.paths[$0] }.map { " \($0)" } ?? ""
+            directoryEntry = recorder.directoryEntry(call, pathArgument: 1, baseArgument: 0)
+        default:
+            return recorder.objectOfDescriptorArgument(call, 0).flatMap { recorder.trace.paths[$0] }.map { " \($0)" }
+                ?? ""
         }
         guard let directoryEntry else { return "" }
         return " \(recorder.path(directoryEntry.directory, directoryEntry.name))"
@@ -164,38 +166,42 @@ final class FaultObserver: TraceObserver {
 
     private func isAffected(_ call: SystemCall) -> Bool {
         // After a short write, every call that needs space fails.
-        let kind = kind == .fullOnce || kind == .cutShort && isDiskFull ? .full : kind
+        let kind = kind == .diskFullOnce || kind == .shortWrite && isDiskFull ? .diskFull : kind
         switch (kind, call.kind) {
-        case (.full, .write), (.full, .pwrite), (.full, .writev), (.full, .pwritev), (.full, .pwritev2),
-            (.full, .fsetxattr), (.full, .fallocate), (.cutShort, .write), (.cutShort, .pwrite):
-            return recorder.objectOfDescriptor(call, 0) != nil && call.int32(0) != WorkerProcess.markDescriptor
-        case (.full, .ftruncate):
-            return recorder.objectOfDescriptor(call, 0) != nil && call.integer(1) > 0
-        case (.full, .open), (.full, .openat), (.full, .creat): return isCreation(call)
-        case (.full, .mkdir), (.full, .rename), (.full, .link), (.full, .setxattr):
-            return recorder.isInStoreDirectory(call, path: 0)
-        case (.full, .mkdirat), (.full, .renameat), (.full, .renameat2), (.full, .linkat):
-            return recorder.isInStoreDirectory(call, path: 1, from: 0)
+        case (.diskFull, .write), (.diskFull, .pwrite), (.diskFull, .writev), (.diskFull, .pwritev),
+            (.diskFull, .pwritev2),
+            (.diskFull, .fsetxattr), (.diskFull, .fallocate), (.shortWrite, .write), (.shortWrite, .pwrite):
+            return recorder.objectOfDescriptorArgument(call, 0) != nil
+                && call.int32Argument(0) != WorkerProcess.markDescriptor
+        case (.diskFull, .ftruncate):
+            return recorder.objectOfDescriptorArgument(call, 0) != nil && call.intArgument(1) > 0
+        case (.diskFull, .open), (.diskFull, .openat), (.diskFull, .creat): return isCreation(call)
+        case (.diskFull, .mkdir), (.diskFull, .rename), (.diskFull, .link), (.diskFull, .setxattr):
+            return recorder.isInStoreDirectory(call, pathArgument: 0)
+        case (.diskFull, .mkdirat), (.diskFull, .renameat), (.diskFull, .renameat2), (.diskFull, .linkat):
+            return recorder.isInStoreDirectory(call, pathArgument: 1, baseArgument: 0)
         // `sync()` cannot return an error.
         case (.failedSync, let name) where name != .sync: return recorder.classifySync(call) != nil
         case (.failedRead, .read), (.failedRead, .pread), (.failedRead, .readv), (.failedRead, .preadv),
             (.failedRead, .getdents):
-            return recorder.objectOfDescriptor(call, 0) != nil
-        case (.failedRemoval, .unlink), (.failedRemoval, .rmdir): return recorder.isInStoreDirectory(call, path: 0)
-        case (.failedRemoval, .unlinkat): return recorder.isInStoreDirectory(call, path: 1, from: 0)
-        case (.descriptors, .open), (.descriptors, .creat): return recorder.isInStoreDirectory(call, path: 0)
-        case (.descriptors, .openat), (.descriptors, .openat2):
-            return recorder.isInStoreDirectory(call, path: 1, from: 0)
+            return recorder.objectOfDescriptorArgument(call, 0) != nil
+        case (.failedRemoval, .unlink), (.failedRemoval, .rmdir):
+            return recorder.isInStoreDirectory(call, pathArgument: 0)
+        case (.failedRemoval, .unlinkat): return recorder.isInStoreDirectory(call, pathArgument: 1, baseArgument: 0)
+        case (.outOfDescriptors, .open), (.outOfDescriptors, .creat):
+            return recorder.isInStoreDirectory(call, pathArgument: 0)
+        case (.outOfDescriptors, .openat), (.outOfDescriptors, .openat2):
+            return recorder.isInStoreDirectory(call, pathArgument: 1, baseArgument: 0)
         default: return false
         }
     }
 
     private func isCreation(_ call: SystemCall) -> Bool {
         let hasDirectoryArgument = call.kind == .openat
-        let flags = call.kind == .creat ? O_CREAT : call.int32(hasDirectoryArgument ? 2 : 1)
+        let flags = call.kind == .creat ? O_CREAT : call.int32Argument(hasDirectoryArgument ? 2 : 1)
         guard flags & O_CREAT != 0,
             let directoryEntry = recorder.directoryEntry(
-                call, path: hasDirectoryArgument ? 1 : 0, from: hasDirectoryArgument ? 0 : nil)
+                call, pathArgument: hasDirectoryArgument ? 1 : 0, baseArgument: hasDirectoryArgument ? 0 : nil)
         else { return false }
         return !recorder.hasEntry(directoryEntry.directory, directoryEntry.name)
     }

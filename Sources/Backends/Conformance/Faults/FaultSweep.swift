@@ -13,7 +13,7 @@ struct FaultSweep {
         self.store = store
         suite = store.suite
         self.kind = kind
-        scratch = try ScratchDirectory.inMemory(for: suite)
+        scratch = try ScratchDirectory.preferringMemory(for: suite)
     }
 
     func run() throws {
@@ -42,7 +42,7 @@ struct FaultSweep {
                 observer.syncEventIndexes[$0.number].map { model.isEffective(barrier: $0) } ?? false
             }
         }
-        let maximumTargets = suite.isLong ? 1_000 : kind == .descriptors ? 48 : 16
+        let maximumTargets = suite.isLong ? 1_000 : kind == .outOfDescriptors ? 48 : 16
         return FaultPoint.sample(of: points, atMost: maximumTargets, seed: suite.seed)
     }
 
@@ -51,7 +51,7 @@ struct FaultSweep {
         let observer = FaultObserver(try suite.makeRecorder(for: directory), kind, target: target)
         do {
             let marks = try TracedRun.run(
-                suite.worker, suite.job(.faults, in: directory), scratch: "\(scratch.path)/worker", observer)
+                suite.worker, suite.job(.faults, in: directory), outputPathPrefix: "\(scratch.path)/worker", observer)
             return (observer, marks)
         } catch let failure as ConformanceFailure {
             throw ConformanceFailure(describe(observer.injectedPoint) + failure.message)
@@ -71,8 +71,8 @@ struct FaultSweep {
         // The backend's threads may run in a different order than in the first run, so the target call may not occur.
         guard let injected = observer.injectedPoint else { return false }
         store.figures.faults += 1
-        guard case .begin(let batch) = injected.phase else { return true }
-        let response = marks.drop { $0 != .begin(batch) }.first {
+        guard case .applying(let batch) = injected.phase else { return true }
+        let response = marks.drop { $0 != .applying(batch) }.first {
             switch $0 {
             case .acknowledged(batch), .rejected(batch, _): true
             default: false

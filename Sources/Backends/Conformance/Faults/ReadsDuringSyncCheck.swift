@@ -6,7 +6,7 @@ import KVProtocols
 final class SyncPausingObserver: TraceObserver {
     private let recorder: DiskRecorder
     /// Whether a sync is paused now.
-    private(set) var isHolding = false
+    private(set) var isPausing = false
     private var isApplying = false
     private var hasReadRoundStarted = false
     /// Whether one of the worker's two threads (the writer and the reader) has failed, in which case the other thread
@@ -20,24 +20,24 @@ final class SyncPausingObserver: TraceObserver {
     func willEnter(_ call: SystemCall) -> Intervention {
         _ = recorder.willEnter(call)
         guard isApplying, !hasFailed, recorder.classifySync(call) != nil else { return .none }
-        if !isHolding { hasReadRoundStarted = false }
-        isHolding = true
+        if !isPausing { hasReadRoundStarted = false }
+        isPausing = true
         pausedSyncCount += 1
         lastPausedSync =
-            "\(call.kind) \(recorder.objectOfDescriptor(call, 0).flatMap { recorder.trace.paths[$0] } ?? "")"
-        return .hold
+            "\(call.kind) \(recorder.objectOfDescriptorArgument(call, 0).flatMap { recorder.trace.paths[$0] } ?? "")"
+        return .pause
     }
 
     func didLeave(_ call: SystemCall, result: Int64) {
         guard case .mark(let mark)? = recorder.record(call, result: result).last else { return }
         switch mark {
-        case .begin: isApplying = true
+        case .applying: isApplying = true
         case .acknowledged: isApplying = false
         case .reading: hasReadRoundStarted = true
-        case .finishedReading where hasReadRoundStarted: isHolding = false
+        case .finishedReading where hasReadRoundStarted: isPausing = false
         case .failed:
             hasFailed = true
-            isHolding = false
+            isPausing = false
         default: break
         }
     }
@@ -58,13 +58,14 @@ struct ReadsDuringSyncCheck {
         let directory = try scratch.makeEmptySubdirectory("store")
         let observer = SyncPausingObserver(try suite.makeRecorder(for: directory))
         let (marks, termination, errorOutput) = try TracedRun.runUnchecked(
-            suite.worker, suite.job(.readers, in: directory), scratch: "\(scratch.path)/worker", observer)
-        guard !observer.isHolding || !termination.timedOut else {
+            suite.worker, suite.job(.concurrentReads, in: directory), outputPathPrefix: "\(scratch.path)/worker",
+            observer)
+        guard !observer.isPausing || !termination.timedOut else {
             throw ConformanceFailure(
                 Mistake.readsWait.explaining(
                     """
                     a read waits for the disk: while \(observer.lastPausedSync) of a batch was blocked, no round of reads \
-                    completed within \(WorkerJob.Kind.readers.timeoutSeconds) s (if the machine was stalled, rerun \
+                    completed within \(WorkerJob.Kind.concurrentReads.timeoutSeconds) s (if the machine was stalled, rerun \
                     the case)
                     """))
         }

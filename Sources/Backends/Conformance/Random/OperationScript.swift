@@ -4,8 +4,10 @@ public import KVProtocols
 public enum ScriptStep: Hashable, Sendable {
     case apply([StorageOperation])
     case read(Key)
+    /// Reads the version of a key.
     case version(Key)
     case scan(ScanRequest)
+    /// Reads the metadata value with this scope and name.
     case metadata(MetadataScope, String)
     case statistics
     case reopen

@@ -71,16 +71,16 @@ struct ReferenceState: Equatable {
     /// values, a scan without values, `read` and `version`.
     /// - Parameters:
     ///   - keys: keys to read individually, even if scans do not return them.
-    ///   - names: the metadata names that may exist in any scope.
+    ///   - metadataNames: the metadata names that may exist in any scope.
     /// - Throws: `ConformanceFailure` if two results differ, or the backend's error.
-    init(reading backend: any StorageBackend, keys: [Key], names: [String]) throws {
+    init(reading backend: any StorageBackend, keys: [Key], metadataNames: [String]) throws {
         for number in 0..<ConformanceSuite.partitions {
             let partition = PartitionID(UInt16(number))
-            for values in [true, false] {
-                var request = ScanRequest(partition: partition, limit: 9, values: values)
+            for includesValues in [true, false] {
+                var request = ScanRequest(partition: partition, limit: 9, values: includesValues)
                 while true {
                     let page = try backend.scan(request)
-                    for entry in page.entries { try addScanEntry(entry, values: values, partition) }
+                    for entry in page.entries { try addScanEntry(entry, includesValues: includesValues, partition) }
                     guard !page.isLast else { break }
                     guard let last = page.entries.last, request.after.map({ $0 < last.key }) ?? true else {
                         throw ConformanceFailure("a scan makes no progress")
@@ -88,9 +88,9 @@ struct ReferenceState: Equatable {
                     request.after = last.key
                 }
             }
-            try readMetadata(backend, .partition(partition), names)
+            try readMetadata(backend, .partition(partition), metadataNames)
         }
-        try readMetadata(backend, .node, names)
+        try readMetadata(backend, .node, metadataNames)
         for key in Set(keys).union(records.keys) {
             let record = try backend.read(key.partition, key)
             guard record == records[key] else {
@@ -108,11 +108,11 @@ struct ReferenceState: Equatable {
 
     init() {}
 
-    private mutating func addScanEntry(_ entry: ScanPage.Entry, values: Bool, _ partition: PartitionID) throws {
+    private mutating func addScanEntry(_ entry: ScanPage.Entry, includesValues: Bool, _ partition: PartitionID) throws {
         guard let record = entry.record else {
             throw StorageError(.damaged, "the scan reports \(OperationText.quoted(entry.key)) as corrupt")
         }
-        if values {
+        if includesValues {
             guard record.isIntact(for: entry.key), entry.key.partition == partition else {
                 throw ConformanceFailure("\(OperationText.quoted(entry.key)): a scan returned a wrong record")
             }

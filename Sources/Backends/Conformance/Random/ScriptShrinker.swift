@@ -46,7 +46,7 @@ struct ScriptShrinker {
     /// Removes chunks of elements, of decreasing size, as long as the script made from the remaining elements still
     /// fails.
     private mutating func removeChunks<Element>(
-        _ elements: [Element], _ script: ([Element]) -> OperationScript
+        _ elements: [Element], _ makeScript: ([Element]) -> OperationScript
     ) -> [Element] {
         var best = elements
         var chunkSize = max(1, best.count / 2)
@@ -55,7 +55,7 @@ struct ScriptShrinker {
             var hasShrunk = false
             while start < best.count {
                 let shorter = Array(best[..<start] + best[min(best.count, start + chunkSize)...])
-                if stillFails(script(shorter)) {
+                if stillFails(makeScript(shorter)) {
                     best = shorter
                     hasShrunk = true
                 } else {

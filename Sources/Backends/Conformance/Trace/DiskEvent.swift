@@ -18,7 +18,7 @@ enum DiskEvent {
     case remove(in: DiskObjectID, name: String)
     /// A sync, with its scope and the number of events that were recorded before it started. Of those events, it makes
     /// the ones within its scope durable. For a synchronous write, the number includes the write itself.
-    case sync(DiskBarrier, covers: Int)
+    case sync(DiskBarrier, coveredEventCount: Int)
     /// A progress report that the traced process wrote.
     case mark(ProgressMark)
 

@@ -46,8 +46,8 @@ final class DiskRecorder: TraceObserver {
 
     /// The file or directory that the call's descriptor argument at `index` refers to; `nil` unless it is in the
     /// store's directory.
-    func objectOfDescriptor(_ call: SystemCall, _ index: Int) -> DiskObjectID? {
-        DiskRecorder.inodeID(Tracee(thread: call.thread).path(of: call.int32(index))).flatMap {
+    func objectOfDescriptorArgument(_ call: SystemCall, _ index: Int) -> DiskObjectID? {
+        DiskRecorder.inodeID(Tracee(thread: call.thread).path(of: call.int32Argument(index))).flatMap {
             objectsByInode[$0]
         }
     }
@@ -56,7 +56,7 @@ final class DiskRecorder: TraceObserver {
     /// unless the parent is the store's directory or one of its subdirectories.
     /// - Parameter base: the index of the argument with the directory descriptor that a relative path starts from;
     ///   `nil` for the working directory.
-    func directoryEntry(_ call: SystemCall, path index: Int, from base: Int? = nil) -> (
+    func directoryEntry(_ call: SystemCall, pathArgument index: Int, baseArgument base: Int? = nil) -> (
         directory: DiskObjectID, name: String
     )? {
         let tracee = Tracee(thread: call.thread)
@@ -65,18 +65,20 @@ final class DiskRecorder: TraceObserver {
         let slash = path.lastIndex(of: "/")
         let name = slash.map { String(path[path.index(after: $0)...]) } ?? path
         let parent = slash.map { $0 == path.startIndex ? "/" : String(path[..<$0]) } ?? "."
-        let descriptor = base.map { call.int32($0) } ?? AT_FDCWD
+        let descriptor = base.map { call.int32Argument($0) } ?? AT_FDCWD
         guard let identity = DiskRecorder.inodeID(tracee.path(parent, from: descriptor)) else { return nil }
         return objectsByInode[identity].map { ($0, name) }
     }
 
     /// The existing file or directory that the call's path argument at `index` refers to.
-    func existingObject(_ call: SystemCall, path index: Int, from base: Int? = nil) -> DiskObjectID? {
-        directoryEntry(call, path: index, from: base).flatMap { directoryEntries[$0.directory]?[$0.name] }
+    func existingObject(_ call: SystemCall, pathArgument index: Int, baseArgument base: Int? = nil) -> DiskObjectID? {
+        directoryEntry(call, pathArgument: index, baseArgument: base).flatMap {
+            directoryEntries[$0.directory]?[$0.name]
+        }
     }
 
-    func isInStoreDirectory(_ call: SystemCall, path index: Int, from base: Int? = nil) -> Bool {
-        directoryEntry(call, path: index, from: base) != nil
+    func isInStoreDirectory(_ call: SystemCall, pathArgument index: Int, baseArgument base: Int? = nil) -> Bool {
+        directoryEntry(call, pathArgument: index, baseArgument: base) != nil
     }
 
     func path(_ directory: DiskObjectID, _ name: String) -> String {
@@ -94,7 +96,7 @@ final class DiskRecorder: TraceObserver {
 
     func appendSync(_ barrier: DiskBarrier, _ call: SystemCall) {
         if ignoresSyncs { return }
-        append(.sync(barrier, covers: eventCountAtCallStart[call.thread] ?? trace.events.count))
+        append(.sync(barrier, coveredEventCount: eventCountAtCallStart[call.thread] ?? trace.events.count))
     }
 
     func appendCreation(_ directory: DiskObjectID, _ name: String, isDirectory: Bool, at path: String) {

@@ -23,8 +23,8 @@ struct SystemCall {
     let arguments: [UInt64]
 
     /// The argument at `index` as a 32-bit integer, such as a file descriptor or flags.
-    func int32(_ index: Int) -> Int32 { Int32(truncatingIfNeeded: arguments[index]) }
-    func integer(_ index: Int) -> Int { Int(truncatingIfNeeded: arguments[index]) }
+    func int32Argument(_ index: Int) -> Int32 { Int32(truncatingIfNeeded: arguments[index]) }
+    func intArgument(_ index: Int) -> Int { Int(truncatingIfNeeded: arguments[index]) }
 }
 
 /// An observer's decision about a system call that is about to run.
@@ -38,8 +38,8 @@ enum Intervention: Equatable {
     case shorten(Int)
     /// The process is killed before the call (`kill`), or right after it (`killAfterCall`).
     case kill, killAfterCall
-    /// The thread is paused before the call, until `TraceObserver.isHolding` is `false`.
-    case hold
+    /// The thread is paused before the call, until `TraceObserver.isPausing` is `false`.
+    case pause
 }
 
 /// Observes the system calls of a traced process. Called on the tracer's thread.
@@ -48,10 +48,10 @@ protocol TraceObserver: AnyObject {
     /// Called when a system call returns.
     /// - Parameter result: the kernel's return value, which is a negated `errno` on failure.
     func didLeave(_ call: SystemCall, result: Int64)
-    /// Whether the threads that `Intervention.hold` has paused must stay paused. Queried after each call.
-    var isHolding: Bool { get }
+    /// Whether the threads that `Intervention.pause` has paused must stay paused. Queried after each call.
+    var isPausing: Bool { get }
 }
 
 extension TraceObserver {
-    var isHolding: Bool { false }
+    var isPausing: Bool { false }
 }

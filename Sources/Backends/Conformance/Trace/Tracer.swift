@@ -6,8 +6,8 @@ import Glibc
 /// thread that attached.
 final class Tracer {
     private let observer: any TraceObserver
-    private var process: pid_t = 0
-    private var heldThreads: [pid_t] = []
+    private var processID: pid_t = 0
+    private var pausedThreads: [pid_t] = []
     private var callsInProgress: [pid_t: (call: SystemCall, intervention: Intervention)] = [:]
 
     init(_ observer: any TraceObserver) { self.observer = observer }
@@ -15,8 +15,8 @@ final class Tracer {
     /// Traces the worker from its first instruction after `WorkerProcess.startJob` until it exits.
     /// - Throws: `ConformanceSkip` if the system does not permit tracing.
     func run(_ worker: WorkerProcess) throws -> WorkerExit {
-        process = worker.processID
-        let code = kv_trace_seize(process)
+        processID = worker.processID
+        let code = kv_trace_seize(processID)
         guard code == 0 else {
             worker.kill()
             throw ConformanceSkip(
@@ -43,9 +43,9 @@ final class Tracer {
                 continue
             }
             try handleStop(thread, status)
-            if !heldThreads.isEmpty, !observer.isHolding {
-                for thread in heldThreads { requireSuccess(kv_trace_resume(thread, 0)) }
-                heldThreads = []
+            if !pausedThreads.isEmpty, !observer.isPausing {
+                for thread in pausedThreads { requireSuccess(kv_trace_resume(thread, 0)) }
+                pausedThreads = []
             }
             // Start the worker only after its first stop, so that no call is missed.
             if isBeforeFirstStop {
@@ -62,7 +62,7 @@ final class Tracer {
         let event = status >> 16
         var signalToDeliver: Int32 = 0
         if signal == SIGTRAP | 0x80 {
-            if try handleCall(thread) == .hold { return heldThreads.append(thread) }
+            if try handleCall(thread) == .pause { return pausedThreads.append(thread) }
         } else if event == 128, signal != SIGTRAP {
             return requireSuccess(kv_trace_listen(thread))
         } else if event == 0 {
@@ -94,8 +94,8 @@ final class Tracer {
             let call = SystemCall(thread: thread, kind: kind, arguments: [a, b, c, d, e, f])
             let intervention = observer.willEnter(call)
             switch intervention {
-            case .none, .failAfterCall, .killAfterCall, .hold: break
-            case .kill: kill(process, SIGKILL)
+            case .none, .failAfterCall, .killAfterCall, .pause: break
+            case .kill: kill(processID, SIGKILL)
             case .fail: requireSuccess(kv_trace_skip(thread))
             case .shorten(let count): requireSuccess(kv_trace_set_count(thread, UInt64(count)))
             }
@@ -110,7 +110,7 @@ final class Tracer {
             default: break
             }
             observer.didLeave(call, result: result)
-            if intervention == .killAfterCall { kill(process, SIGKILL) }
+            if intervention == .killAfterCall { kill(processID, SIGKILL) }
         }
         return .none
     }
@@ -173,7 +173,7 @@ struct Tracee {
     }
 
     /// The position and flags of an open file; `nil` if they cannot be read.
-    func status(of descriptor: Int32) -> (position: Int, flags: Int32)? {
+    func positionAndFlags(of descriptor: Int32) -> (position: Int, flags: Int32)? {
         guard let file = fopen("/proc/\(thread)/fdinfo/\(descriptor)", "r") else { return nil }
         defer { fclose(file) }
         var buffer = [UInt8](repeating: 0, count: 256)

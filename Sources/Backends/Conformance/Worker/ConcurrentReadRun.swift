@@ -19,7 +19,7 @@ struct ConcurrentReadRun {
                 defer { isDone.store(true, ordering: .releasing) }
                 try ConcurrentReadRun.reportingFailure {
                     for (number, batch) in workload.batches.enumerated().dropFirst() {
-                        ProgressMark.begin(number).write()
+                        ProgressMark.applying(number).write()
                         try backend.apply(batch)
                         ProgressMark.acknowledged(number).write()
                     }
@@ -29,7 +29,7 @@ struct ConcurrentReadRun {
                 try ConcurrentReadRun.reportingFailure {
                     let start = ContinuousClock.now
                     while !isDone.load(ordering: .acquiring) {
-                        try ConcurrentReadRun.beginRound(after: ContinuousClock.now - start)
+                        try ConcurrentReadRun.beginRound(elapsed: ContinuousClock.now - start)
                         try ConcurrentReadRun.callEveryReadMethod(backend, workload.keys)
                         ProgressMark.finishedReading.write()
                     }
@@ -54,7 +54,7 @@ struct ConcurrentReadRun {
     /// Restarts the `SIGALRM` timer, which terminates the process if this round of reads blocks on the disk.
     /// - Throws: if the time since the first round exceeds the timeout of a whole workload. That timeout is only meant
     ///   to detect batches that never finish, because the total run time depends on the machine.
-    private static func beginRound(after duration: Duration) throws {
+    private static func beginRound(elapsed duration: Duration) throws {
         guard duration < .seconds(Int64(WorkerJob.Kind.workload.timeoutSeconds)) else {
             throw ConformanceFailure(
                 """
@@ -62,7 +62,7 @@ struct ConcurrentReadRun {
                 progress: the backend or the machine is stalled
                 """)
         }
-        alarm(WorkerJob.Kind.readers.timeoutSeconds)
+        alarm(WorkerJob.Kind.concurrentReads.timeoutSeconds)
         ProgressMark.reading.write()
     }
 

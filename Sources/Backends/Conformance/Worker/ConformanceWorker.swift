@@ -59,11 +59,11 @@ public struct ConformanceWorker: Sendable {
         do {
             switch job.kind {
             case .workload: try WorkloadRun(job: job, factory: factory).run()
-            case .secondLife: try RestartRun(job: job, factory: factory).run()
-            case .readers: try ConcurrentReadRun(job: job, factory: factory).run()
+            case .restartAfterKill: try RestartRun(job: job, factory: factory).run()
+            case .concurrentReads: try ConcurrentReadRun(job: job, factory: factory).run()
             case .faults: try FaultRun(job, factory).run()
             case .inspection: try InspectionRun(job: job, factory: factory).run()
-            case .descriptors: try DescriptorLimitRun(job: job, factory: factory).run()
+            case .descriptorLimit: try DescriptorLimitRun(job: job, factory: factory).run()
             }
         } catch {
             ProgressMark.failed("\(error)").write()
@@ -87,7 +87,7 @@ enum ProgressMark: Equatable {
     case closing, closed
     /// Written before the batch with this index is applied. `acknowledged` follows if `apply` returns, and `rejected`
     /// if it throws. A `rejected` with index -1 reports that the store failed to open.
-    case begin(Int)
+    case applying(Int)
     case acknowledged(Int)
     case rejected(Int, code: String)
     /// Written before and after a round of reads.
@@ -107,7 +107,7 @@ enum ProgressMark: Equatable {
         case .opened: "opened"
         case .closing: "closing"
         case .closed: "closed"
-        case .begin(let batch): "begin \(batch)"
+        case .applying(let batch): "begin \(batch)"
         case .acknowledged(let batch): "acknowledged \(batch)"
         case .rejected(let batch, let code): "refused \(batch) \(code)"
         case .reading: "reading"
@@ -137,7 +137,7 @@ enum ProgressMark: Equatable {
         case "note": self = .note(argument)
         case "begin":
             guard let batch = Int(argument) else { return nil }
-            self = .begin(batch)
+            self = .applying(batch)
         case "acknowledged":
             guard let batch = Int(argument) else { return nil }
             self = .acknowledged(batch)

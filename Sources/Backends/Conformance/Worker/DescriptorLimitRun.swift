@@ -10,15 +10,15 @@ struct DescriptorLimitRun {
 
     func run() throws {
         let workload = Workload(seed: job.seed, isLong: false)
-        var original = rlimit()
-        guard getrlimit(DescriptorLimitRun.openFilesResource, &original) == 0 else {
+        var originalLimit = rlimit()
+        guard getrlimit(DescriptorLimitRun.openFilesResource, &originalLimit) == 0 else {
             throw ConformanceFailure("cannot read the open file limit")
         }
         var state = ReferenceState()
         var rejectionCount = 0
-        let spares = (0..<workload.batches.count).reversed()
-        for (number, spare) in zip(workload.batches.indices, spares) {
-            state = try testBatch(workload, number, state, spare, original, &rejectionCount)
+        let spareCounts = (0..<workload.batches.count).reversed()
+        for (number, spare) in zip(workload.batches.indices, spareCounts) {
+            state = try testBatch(workload, number, state, spare, originalLimit, &rejectionCount)
         }
         ProgressMark.note("\(rejectionCount) rejections").write()
         ProgressMark.finished.write()
@@ -28,28 +28,28 @@ struct DescriptorLimitRun {
     /// original limit.
     /// - Returns: the state after the batch.
     private func testBatch(
-        _ workload: Workload, _ number: Int, _ state: ReferenceState, _ spare: Int, _ original: rlimit,
+        _ workload: Workload, _ number: Int, _ state: ReferenceState, _ spare: Int, _ originalLimit: rlimit,
         _ rejectionCount: inout Int
     ) throws -> ReferenceState {
         let batch = workload.batches[number]
         let states = Workload.states(of: batch, after: state)
         var isAcknowledged = false
-        try setDescriptorLimit(original, spare: spare)
+        try setDescriptorLimit(originalLimit, spare: spare)
         do {
             let backend = try job.open(factory)
             defer { do { try backend.close() } catch { ProgressMark.note("close: \(error)").write() } }
             try backend.apply(batch)
             isAcknowledged = true
-            let found = try ReferenceState(reading: backend, keys: workload.keys, names: Workload.metadataNames)
+            let found = try ReferenceState(reading: backend, keys: workload.keys, metadataNames: Workload.metadataNames)
             guard found == states[states.count - 1] else {
                 throw ConformanceFailure("a read returned wrong data with \(spare) spare file descriptors")
             }
         } catch is StorageError {
             rejectionCount += 1
         }
-        try setDescriptorLimit(original, spare: nil)
+        try setDescriptorLimit(originalLimit, spare: nil)
         let backend = try job.open(factory)
-        let found = try ReferenceState(reading: backend, keys: workload.keys, names: Workload.metadataNames)
+        let found = try ReferenceState(reading: backend, keys: workload.keys, metadataNames: Workload.metadataNames)
         let allowed =
             isAcknowledged
             ? [states[states.count - 1]]
@@ -67,9 +67,9 @@ struct DescriptorLimitRun {
     }
 
     /// Lowers the open file limit so that only `spare` more descriptors can be opened. If `spare` is `nil`, restores
-    /// the `original` limit.
-    private func setDescriptorLimit(_ original: rlimit, spare: Int?) throws {
-        var limit = original
+    /// the `originalLimit` limit.
+    private func setDescriptorLimit(_ originalLimit: rlimit, spare: Int?) throws {
+        var limit = originalLimit
         if let spare {
             // The lowest free descriptor equals the number of descriptors in use, if there are no gaps.
             let next = dup(0)

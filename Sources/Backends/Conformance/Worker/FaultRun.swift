@@ -61,7 +61,7 @@ struct FaultRun {
     private func apply(
         _ number: Int, _ batch: [StorageOperation], _ backend: any StorageBackend
     ) throws -> StorageError? {
-        ProgressMark.begin(number).write()
+        ProgressMark.applying(number).write()
         do {
             try backend.apply(batch)
             ProgressMark.acknowledged(number).write()
@@ -174,7 +174,7 @@ struct FaultRun {
     }
 
     private func expectContent(_ backend: any StorageBackend, _ states: [ReferenceState], _ context: String) throws {
-        let found = try ReferenceState(reading: backend, keys: keys, names: Workload.metadataNames)
+        let found = try ReferenceState(reading: backend, keys: keys, metadataNames: Workload.metadataNames)
         if states.contains(found) { return }
         let difference = states.last.flatMap { found.difference(from: $0) } ?? "a different state"
         throw ConformanceFailure("\(context) \(difference)\(states.count > 1 ? " (and is not an allowed state)" : "")")

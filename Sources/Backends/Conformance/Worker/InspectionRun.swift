@@ -37,7 +37,7 @@ struct InspectionRun {
     /// Checks that the readable records match a single point in the workload's history. That point is the end of the
     /// workload, or an earlier point if the backend's log lost its tail.
     private func checkAgainstHistory(_ found: [Key: Record?], _ workload: Workload) throws {
-        var differenceFromEnd = ""
+        var differenceFromFinalState = ""
         var state = ReferenceState()
         var history = [state]
         for operation in workload.batches.joined() {
@@ -46,14 +46,14 @@ struct InspectionRun {
         }
         for pastState in history.reversed() {
             guard let key = found.first(where: { $0.value != pastState.records[$0.key] })?.key else { return }
-            if differenceFromEnd.isEmpty {
-                differenceFromEnd =
+            if differenceFromFinalState.isEmpty {
+                differenceFromFinalState =
                     "\(OperationText.quoted(key)) has \(ReferenceState.describe(found[key] ?? nil)) instead of "
                     + ReferenceState.describe(pastState.records[key])
             }
         }
         throw ConformanceFailure(
-            "these records match no state in the store's history; last difference: \(differenceFromEnd)")
+            "these records match no state in the store's history; last difference: \(differenceFromFinalState)")
     }
 
     /// Checks that scans return only intact records that agree with the point reads in `found`. Errors and unreadable

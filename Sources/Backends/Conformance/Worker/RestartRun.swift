@@ -10,14 +10,14 @@ struct RestartRun {
     func run() throws {
         let workload = Workload(seed: job.seed, isLong: job.isLong)
         let backend = try job.open(factory)
-        let found = try ReferenceState(reading: backend, keys: workload.keys, names: Workload.metadataNames)
+        let found = try ReferenceState(reading: backend, keys: workload.keys, metadataNames: Workload.metadataNames)
         let operationCount = workload.batches.reduce(0) { $0 + $1.count }
         guard let survivingCount = (0...operationCount).first(where: { workload.state(afterOperations: $0) == found })
         else {
             throw ConformanceFailure("after a kill, the store reopened with content that it never had")
         }
         ProgressMark.recovered(survivingCount).write()
-        ProgressMark.begin(workload.batches.count).write()
+        ProgressMark.applying(workload.batches.count).write()
         try backend.apply(workload.restartBatch)
         ProgressMark.acknowledged(workload.batches.count).write()
         ProgressMark.finished.write()

@@ -7,19 +7,19 @@ struct WorkerJob {
         /// Applies the batches of a workload, and writes a mark (a progress message) for each acknowledged batch.
         case workload
         /// Opens the files of a killed worker, reads them, and applies one more batch.
-        case secondLife
+        case restartAfterKill = "secondLife"
         /// Reads continuously on one thread while another thread applies the batches.
-        case readers
+        case concurrentReads = "readers"
         /// Like `workload`, but expects errors and checks how the backend handles them.
         case faults
         /// Opens an existing store whose files may be corrupt, and compares its content with the workload.
         case inspection
         /// Runs with too few file descriptors.
-        case descriptors
+        case descriptorLimit = "descriptors"
 
-        /// The timeout after which a worker is considered hung and is terminated. For `readers`, it applies to each
-        /// round of reads.
-        var timeoutSeconds: UInt32 { self == .readers ? 30 : 300 }
+        /// The timeout after which a worker is considered hung and is terminated. For `concurrentReads`, it applies to
+        /// each round of reads.
+        var timeoutSeconds: UInt32 { self == .concurrentReads ? 30 : 300 }
     }
 
     /// The first argument, which identifies a worker's command line.

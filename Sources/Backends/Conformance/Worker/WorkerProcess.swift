@@ -33,10 +33,11 @@ final class WorkerProcess {
     private let errorsPath: String
 
     /// Spawns the worker, and waits until it has started.
-    /// - Parameter scratch: a base path, to which ".marks" and ".errors" are appended for the worker's output files.
-    init(_ worker: ConformanceWorker, _ job: WorkerJob, scratch: String) throws {
-        marksPath = scratch + ".marks"
-        errorsPath = scratch + ".errors"
+    /// - Parameter outputPathPrefix: a base path, to which ".marks" and ".errors" are appended for the worker's output
+    ///   files.
+    init(_ worker: ConformanceWorker, _ job: WorkerJob, outputPathPrefix: String) throws {
+        marksPath = outputPathPrefix + ".marks"
+        errorsPath = outputPathPrefix + ".errors"
         var sockets: [Int32] = [-1, -1]
         guard socketpair(AF_UNIX, WorkerProcess.streamSocketType, 0, &sockets) == 0 else {
             throw ConformanceFailure("cannot create a socket pair: \(String(cString: strerror(errno)))")

@@ -40,7 +40,7 @@ struct Workload {
     }
 
     /// The state after all batches whose index is less than `number`.
-    func state(before number: Int) -> ReferenceState {
+    func state(beforeBatch number: Int) -> ReferenceState {
         var state = ReferenceState()
         for batch in batches[..<number] { state.apply(batch) }
         return state

@@ -14,7 +14,7 @@ struct WorkloadRun {
                 try close(backend)
                 backend = try job.open(factory)
             }
-            ProgressMark.begin(number).write()
+            ProgressMark.applying(number).write()
             try backend.apply(batch)
             ProgressMark.acknowledged(number).write()
         }

@@ -15,6 +15,7 @@ struct BarChart {
 
     struct Panel {
         let title: String
+        /// Faint text after the title, such as "higher is better".
         let hint: String
         let bars: [Bar]
     }

@@ -5,6 +5,7 @@ package struct CompareCandidate: Sendable {
     /// A name that is unique within the comparison. It is the backend's type, unless the backend is a plugin.
     package let name: String
     package let type: String
+    /// The path of a plugin's shared library; `nil` for a built-in backend.
     package let library: String?
     package var options: [String: OptionValue]
 

@@ -17,12 +17,12 @@ package struct CompareData: Sendable {
 
     /// Generates incompressible values, with an equal number of keys for each size.
     /// - Throws: `.invalid` for arguments outside the limits above.
-    package init(sizes: [Int], keys count: Int?) throws(StorageError) {
+    package init(sizes: [Int], keys keyCount: Int?) throws(StorageError) {
         guard 1...Self.maximumSizeCount ~= sizes.count, sizes.allSatisfy({ 0...Self.maximumValueBytes ~= $0 }) else {
             throw StorageError(.invalid, "--sizes takes 1 to \(Self.maximumSizeCount) sizes of 0 to 16MiB each")
         }
         let keysWithinBudget = Self.budgetBytes * sizes.count / max(1, sizes.reduce(0, +))
-        let count = count ?? min(Self.defaultKeyCount, max(sizes.count, keysWithinBudget))
+        let count = keyCount ?? min(Self.defaultKeyCount, max(sizes.count, keysWithinBudget))
         guard sizes.count...Self.maximumKeyCount ~= count else {
             throw StorageError(.invalid, "--keys must be \(sizes.count) to \(Self.maximumKeyCount)")
         }
@@ -34,13 +34,13 @@ package struct CompareData: Sendable {
         self.values = values
     }
 
-    package var count: Int { keys.keys.count }
+    package var keyCount: Int { keys.keys.count }
 
     /// The total length of all keys and values.
-    package var totalBytes: Int { (0..<count).reduce(0) { $0 + length($1) } }
+    package var totalBytes: Int { (0..<keyCount).reduce(0) { $0 + entryBytes($1) } }
 
     /// The length of a key and its value.
-    func length(_ index: Int) -> Int { keys.keys[index].bytes.count + values.length(index) }
+    func entryBytes(_ index: Int) -> Int { keys.keys[index].bytes.count + values.length(index) }
 
     /// Returns the key at `index` and its initial value.
     package func entry(_ index: Int) -> (key: Key, value: [UInt8]) {
@@ -95,12 +95,12 @@ package struct CompareData: Sendable {
 
     /// Describes the data in a phrase, such as "50,000 keys with random values of 100 B".
     package var summary: String {
-        let keys = BenchFormat.thousands(Int64(count)) + (count == 1 ? " key" : " keys")
+        let keys = BenchFormat.groupedDigits(Int64(keyCount)) + (keyCount == 1 ? " key" : " keys")
         switch values {
         case .random(let sizes):
             return "\(keys) with random values of \(CompareText.list(sizes.map { CompareText.size($0) }))"
         case .sampled(let values):
-            let mean = values.reduce(0) { $0 + $1.count } / count
+            let mean = values.reduce(0) { $0 + $1.count } / keyCount
             return "\(keys) from a snapshot, with values of \(CompareText.size(mean)) on average"
         }
     }

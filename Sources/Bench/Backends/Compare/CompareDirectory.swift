@@ -39,12 +39,12 @@ package struct CompareDirectory: Sendable {
         }
         let hasFileBackend = candidates.contains { $0.type == "file" }
         let batches = CompareBatches(data)
-        let recordBytes = Double(data.totalBytes + 64 * data.count)
+        let recordBytes = Double(data.totalBytes + 64 * data.keyCount)
         // Allow for half-empty B-tree pages or LSM levels, and for overwritten records that a backend has not yet
         // reclaimed.
-        let overwritesPerKey = Double(plan.rounds * batches.batchesPerRound * batches.batchSize) / Double(data.count)
+        let overwritesPerKey = Double(plan.rounds * batches.batchesPerRound * batches.batchSize) / Double(data.keyCount)
         let perStore = recordBytes * (2.5 + min(1, overwritesPerKey)) + Double(8 << 20)
-        let needed = Double(candidates.count) * perStore + (hasFileBackend ? Double(data.count) * 4096 : 0)
+        let needed = Double(candidates.count) * perStore + (hasFileBackend ? Double(data.keyCount) * 4096 : 0)
         let free = Double(FreeBytes.of(blocks: status.f_blocks, available: status.f_bavail, blockSize: status.f_frsize))
         let advice = "use fewer --keys or --backends, or another --path"
         guard needed <= free else {
@@ -54,7 +54,7 @@ package struct CompareDirectory: Sendable {
                     + "free; \(advice)", path: path)
         }
         // File systems without a fixed number of inodes report a total of 0.
-        guard !hasFileBackend || status.f_files == 0 || status.f_favail >= data.count + 1000 else {
+        guard !hasFileBackend || status.f_files == 0 || status.f_favail >= data.keyCount + 1000 else {
             throw StorageError(
                 .full, "the file backend needs an inode per key, but only \(status.f_favail) are free; \(advice)",
                 path: path)

@@ -64,8 +64,9 @@ package enum CompareMetric: String, CaseIterable, Codable, Sendable {
 
     func format(_ value: Double) -> String {
         switch self {
-        case .reads, .writes, .mixed: CompareText.count(value)
-        case .bytesPerKey: value < 100_000 ? BenchFormat.thousands(Int64(value.rounded())) : CompareText.count(value)
+        case .reads, .writes, .mixed: CompareText.compactCount(value)
+        case .bytesPerKey:
+            value < 100_000 ? BenchFormat.groupedDigits(Int64(value.rounded())) : CompareText.compactCount(value)
         case .readLatency, .writeLatency, .openTime: BenchFormat.duration(nanoseconds: value)
         case .afterDeletes, .memory: value < 1024 ? "\(Int(value)) B" : BenchFormat.bytes(value)
         }

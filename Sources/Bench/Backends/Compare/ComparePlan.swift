@@ -34,7 +34,7 @@ struct CompareBatches {
     let batchesPerRound: Int
 
     init(_ data: CompareData) {
-        keyCount = data.count
+        keyCount = data.keyCount
         totalBytes = data.totalBytes
         let meanEntryBytes = totalBytes / keyCount
         batchSize = max(1, min(64, keyCount, (1 << 20) / meanEntryBytes))

@@ -21,7 +21,7 @@ extension CompareReport {
                 \(excluded.joined())<h2>Recommendation</h2>
                 \(paragraph(findings.joined(separator: " ")))\(paragraph(recommendation))\(configuration)\
                 <h2>Results</h2>
-                \(HTMLText.table(head, rows.map { [label($0)] + cells($0) }))\
+                \(HTMLText.table(head, rows.map { [label($0)] + columnValues($0) }))\
                 <h2>Method</h2>
                 \(paragraph(workloadSummary))\(paragraph(legend))\(paragraph(CompareReport.method))\(HTMLText.facts(machine))
                 """)

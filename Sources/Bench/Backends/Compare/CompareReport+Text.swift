@@ -21,16 +21,16 @@ extension CompareReport {
 
     private var table: [String] {
         let headings = CompareMetric.displayed.map(\.heading)
-        let cells = [headings.map(\.top), headings.map(\.bottom)] + rows.map(cells)
-        let metrics = BenchFormat.aligned(cells.map { [""] + $0 })
+        let cells = [headings.map(\.top), headings.map(\.bottom)] + rows.map(columnValues)
+        let metricLines = BenchFormat.alignedTable(cells.map { [""] + $0 })
         let names = ["", "backend"] + rows.map(label)
-        let available = CompareText.width - (metrics.first?.count ?? 0)
+        let available = CompareText.width - (metricLines.first?.count ?? 0)
         let width = names.map(\.count).filter { $0 <= available }.max() ?? 0
-        return zip(names, metrics).flatMap { name, metrics -> [String] in
+        return zip(names, metricLines).flatMap { name, metricLine -> [String] in
             // A long name gets its own line.
-            if name.count > width { return [name, String(repeating: " ", count: width) + metrics] }
+            if name.count > width { return [name, String(repeating: " ", count: width) + metricLine] }
             let padding = String(repeating: " ", count: width - name.count)
-            return ["\(name)\(padding)\(metrics)"]
+            return ["\(name)\(padding)\(metricLine)"]
         }
     }
 }

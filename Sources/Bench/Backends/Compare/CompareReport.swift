@@ -28,7 +28,7 @@ package struct CompareReport: Sendable {
         self.warnings = warnings + [CompareRanking.noiseWarning(rows)].compactMap(\.self)
         recommendedBackend = chosen?.row.candidate
         tieBreak = chosen?.tieBreak
-        keyCount = data.count
+        keyCount = data.keyCount
         totalBytes = data.totalBytes
         dataSummary = data.summary
         batchSize = CompareBatches(data).batchSize
@@ -98,7 +98,7 @@ package struct CompareReport: Sendable {
         }
         let fastest = best(at: .mixed)
         let rate = { (name: String) in
-            CompareText.count(rows.first { $0.candidate.name == name }?.median(.mixed) ?? 0)
+            CompareText.compactCount(rows.first { $0.candidate.name == name }?.median(.mixed) ?? 0)
         }
         let start = "Use \(recommendedBackend.name): with \(plan.readPercent)% reads, it"
         let scope = exclusions.isEmpty ? "" : " of the ranked backends"
@@ -122,7 +122,7 @@ package struct CompareReport: Sendable {
 
     func label(_ row: CompareRow) -> String { row.candidate.name + footnoteMarker(row) }
 
-    func cells(_ row: CompareRow) -> [String] {
+    func columnValues(_ row: CompareRow) -> [String] {
         CompareMetric.displayed.map { metric in row.median(metric).map(metric.format) ?? "n/a" }
     }
 }

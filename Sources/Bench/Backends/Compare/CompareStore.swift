@@ -45,7 +45,7 @@ package struct CompareStore {
         case .load:
             let empty = BenchWorkload(keys: data.keys, values: data.values)
             let bytes = try applyAndMeasureDisk(empty, batches.initialWrites, "the load", progress) { $0.puts($1) }
-            return [.bytesPerKey: bytes / Double(data.count)]
+            return [.bytesPerKey: bytes / Double(data.keyCount)]
         case .round(let number):
             return try runRound(number)
         case .delete:
@@ -102,12 +102,12 @@ package struct CompareStore {
         var workload = workload(afterRounds: number)
         let overwrites = batches.overwrites(round: number, &workload)
         let memoryBefore = HostInfo.memoryInUse()
-        let start = BenchClock.now()
+        let openStart = BenchClock.now()
         let store = try BenchStore(contender, at: path, workload: workload)
         // Release this function's reference to the workload. Otherwise the first write would trigger a copy-on-write of
         // the workload's state, and the copy would be measured as the backend's memory.
         workload = BenchWorkload(keys: BenchKeys(sorted: []), values: data.values)
-        var metrics = try measure(store, overwrites, round: number, since: start)
+        var metrics = try measure(store, overwrites, round: number, openStart: openStart)
         if let memoryBefore, let now = HostInfo.memoryInUse() { metrics[.memory] = Double(max(0, now - memoryBefore)) }
         try store.verify(after: "round \(number + 1)")
         try store.close()
@@ -115,7 +115,7 @@ package struct CompareStore {
     }
 
     private func measure(
-        _ store: BenchStore, _ overwrites: [[Int]], round: Int, since start: UInt64
+        _ store: BenchStore, _ overwrites: [[Int]], round: Int, openStart: UInt64
     ) throws(StorageError) -> CompareMetrics {
         func makeReadLoop(_ phase: Int, seconds: Double) -> ReadLoop {
             let seed = 2 * (3 * round + phase) + 2000
@@ -126,7 +126,7 @@ package struct CompareStore {
         var warmUp = makeReadLoop(0, seconds: plan.readSeconds / 3)
         // The open time includes the first read, because a backend may defer part of its startup until then.
         try warmUp.runReads(reader, count: 1)
-        let openNanoseconds = BenchClock.now() - start
+        let openNanoseconds = BenchClock.now() - openStart
         try warmUp.runReads(reader)
         var reads = makeReadLoop(1, seconds: plan.readSeconds)
         try reads.runReads(reader)

@@ -5,7 +5,7 @@ enum CompareText {
     static let width = 80
 
     /// Formats a count, in at most five characters if it is below a billion: "1.23M", "45.6k", "789".
-    static func count(_ value: Double) -> String {
+    static func compactCount(_ value: Double) -> String {
         // The thresholds are the values that round up to the next unit.
         if value >= 999_500 { return BenchFormat.number(value / 1e6) + "M" }
         return value >= 999.5 ? BenchFormat.number(value / 1e3) + "k" : BenchFormat.number(value)

@@ -50,7 +50,7 @@ struct LockClaim: Sendable {
 
     func tryAcquire(skippingQueue: Bool) async throws(StoreError) -> AcquireResult {
         var keys = [name]
-        if !skippingQueue, let queue = isQueued ? predecessorKey : tailKey { keys.append(queue) }
+        if !skippingQueue, let queueKey = isQueued ? predecessorKey : tailKey { keys.append(queueKey) }
         while true {
             let sentAt = ContinuousClock.now
             let results = try await store.transaction(
@@ -114,7 +114,7 @@ struct LockClaim: Sendable {
                 // that deletion from another client's.
                 return try await releaseOnce() || mayHaveDeleted ? .released : .notOwner
             } catch {
-                guard error.isTemporary, ContinuousClock.now < deadline else { return .failed(error) }
+                guard error.isRetryableOrUnknown, ContinuousClock.now < deadline else { return .failed(error) }
                 if error.mayHaveHappened { mayHaveDeleted = true }
             }
             await Self.sleepUnlessCancelled(until: .now + Self.retryInterval)
@@ -171,5 +171,5 @@ struct LockClaim: Sendable {
 
 extension StoreError {
     /// Whether a read or a conditional write may succeed if it is tried again.
-    package var isTemporary: Bool { isRetryable || (kind == .outcomeUnknown && !isCancelled) }
+    package var isRetryableOrUnknown: Bool { isRetryable || (kind == .outcomeUnknown && !isCancelled) }
 }

@@ -37,7 +37,7 @@ struct LockWaiter {
                 // A queued waiter keeps waiting through outages. Otherwise retries are limited, so that a wrong server
                 // address is reported.
                 let hasTime = (claim.isQueued && !isLastAttempt) || ContinuousClock.now < lastProgressAt + timeout
-                guard error.isTemporary, hasTime else {
+                guard error.isRetryableOrUnknown, hasTime else {
                     // Release whatever was written. If the release fails too, the keys expire, and the first error is
                     // still the one to report.
                     if mayHaveWritten { _ = await Task { [claim] in await claim.release(retryingFor: .zero) }.value }

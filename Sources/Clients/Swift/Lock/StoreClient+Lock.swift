@@ -24,8 +24,8 @@ extension StoreClient {
         _ name: String, ttl: Duration = .seconds(15), wait: Duration? = nil, label: String? = nil,
         _ body: @escaping @Sendable (HeldLock) async throws -> Value
     ) async throws -> Value {
-        connection.holderCounter?.increment()
-        defer { connection.holderCounter?.decrement() }
+        connection.lockAndSessionCounter?.increment()
+        defer { connection.lockAndSessionCounter?.decrement() }
         let lock = try await acquireLock(name, ttl: ttl, wait: wait, label: label)
         let work = Task { try await body(lock) }
         // Not a child task, because renewals must continue while a cancelled body cleans up.

@@ -9,13 +9,13 @@ extension HTTPConnection {
         let document = SessionRequestBody(ttl: try Arguments.ttlSeconds(ttl), operations: steps.map { .init($0) })
         let headers = [("content-type", Reply.jsonMediaType)]
         var request = Request(.post, "/session", headers: headers, body: try Request.json(document), isWrite: true)
-        var attempts = RetryBudget(within: timeout)
-        return try await attempts.run(isWrite: true) { attempts throws(StoreError) in
-            var server = try await selectServer(nil, requiresRecentResponse: true, attempts)
+        var retryBudget = RetryBudget(within: timeout)
+        return try await retryBudget.run(isWrite: true) { retryBudget throws(StoreError) in
+            var server = try await selectServer(nil, requiresRecentResponse: true, retryBudget)
             // The caller's `timeout` already leaves time to try another server.
             server.reservesFailoverTime = false
             do throws(StoreError) {
-                return try await sendAttempt(request, server, attempts) { reply throws(StoreError) in
+                return try await sendAttempt(request, server, retryBudget) { reply throws(StoreError) in
                     try results(of: document.operations, in: reply)
                 }
             } catch {

@@ -41,14 +41,14 @@ struct SessionKeeper: Sendable {
 
     func put(_ values: [Key: [UInt8]]) async throws(StoreError) {
         var remaining = values
-        var attempts = RetryBudget(within: connection.timeout)
+        var retryBudget = RetryBudget(within: connection.timeout)
         while !remaining.isEmpty {
-            await waitForAnyIdleKey(Set(remaining.keys), until: attempts.deadline)
+            await waitForAnyIdleKey(Set(remaining.keys), until: retryBudget.deadline)
             if Task.isCancelled { throw .cancellation(isWrite: true, isSent: false) }
             let steps = try ledger.update { $0.beginPuts(remaining, .now) }.get()
             // The timeout is at most half the TTL. One slow partition delays the whole response, and the receipts in it
             // must arrive in time to renew the keys.
-            let timeout = min(ttl / 2, attempts.attemptTimeout(isWrite: true, reservesFailoverTime: true))
+            let timeout = min(ttl / 2, retryBudget.attemptTimeout(isWrite: true, reservesFailoverTime: true))
             // A separate task shields the request from cancellation, which would lose the receipts that are needed to
             // delete the keys.
             let results = await Task { await send(steps, within: timeout) }.value
@@ -60,10 +60,10 @@ struct SessionKeeper: Sendable {
                 let error = errors.first(where: \.mayHaveHappened) ?? errors.first(where: { !$0.isRetryable })
                     ?? errors.first
             else {
-                attempts.restartTimeout()
+                retryBudget.restartTimeout()
                 continue
             }
-            guard error.isRetryable, await attempts.backoff() || Task.isCancelled else { throw error }
+            guard error.isRetryable, await retryBudget.backoff() || Task.isCancelled else { throw error }
         }
     }
 
@@ -71,29 +71,31 @@ struct SessionKeeper: Sendable {
     /// - Returns: the error, if some keys could not be deleted and are left to expire.
     func delete(_ keys: Set<Key>) async -> StoreError? {
         var remaining = keys
-        var attempts = RetryBudget(within: min(ttl, connection.timeout))
+        var retryBudget = RetryBudget(within: min(ttl, connection.timeout))
         var failure = Self.keyBusyError
         repeat {
             let steps = ledger.update { $0.beginDeletes(remaining) }
             var errors: [StoreError] = []
-            for case .failed(let error) in await send(steps, within: min(requestTimeout, attempts.remaining)) {
+            for case .failed(let error) in await send(steps, within: min(requestTimeout, retryBudget.remaining)) {
                 errors.append(error)
                 if !failure.mayHaveHappened { failure = error }
             }
             remaining = ledger.read { remaining.filter($0.needsDelete) }
             if remaining.isEmpty { return nil }
             if !errors.isEmpty {
-                guard errors.contains(where: { $0.isRetryable || $0.kind == .outcomeUnknown }), await attempts.backoff()
+                guard errors.contains(where: { $0.isRetryable || $0.kind == .outcomeUnknown }),
+                    await retryBudget.backoff()
                 else { break }
             }
-            await waitForAnyIdleKey(remaining, until: attempts.deadline)
-        } while !Task.isCancelled && ContinuousClock.now < attempts.deadline
+            await waitForAnyIdleKey(remaining, until: retryBudget.deadline)
+        } while !Task.isCancelled && ContinuousClock.now < retryBudget.deadline
         return Task.isCancelled ? .cancellation(isWrite: true, isSent: failure.mayHaveHappened) : failure
     }
 
     private static let keyBusyError = StoreError(
         .notApplied, "an earlier request for the key is still in flight; retry later")
 
+    /// Waits until one of the keys has no request in flight, or until `deadline`.
     private func waitForAnyIdleKey(_ keys: Set<Key>, until deadline: ContinuousClock.Instant) async {
         await ledger.wait(until: deadline) { !keys.isSubset(of: $0.inFlightKeys) }
     }

@@ -20,6 +20,7 @@ struct SessionLedger: Sendable {
         /// When the key is considered lost: one TTL after the last confirmed write was sent.
         var deadline: Instant
         var renewAt: Instant
+        /// Whether the next renewal repeats one that failed or had an outdated receipt.
         var isRenewalRetry = false
         /// Whether a renewal with this receipt has an unknown outcome.
         var hasUnknownRenewalOutcome = false
@@ -47,6 +48,7 @@ struct SessionLedger: Sendable {
     }
 
     func holds(_ key: Key) -> Bool { heldKeys[key]?.isDeleteRequested == false }
+    /// Whether the key may still have the session's value: it is held, or has a step in flight.
     func needsDelete(_ key: Key) -> Bool { heldKeys[key] != nil || inFlightKeys.contains(key) }
 
     mutating func expireOverdueKeys(_ now: Instant) {
@@ -101,6 +103,7 @@ struct SessionLedger: Sendable {
         return inFlightKeys.union(heldKeys.keys)
     }
 
+    /// Records the result of each step, which makes its key idle again.
     mutating func finish(_ steps: [SessionStep], _ results: [SessionStep.Result], sentAt: Instant, _ now: Instant) {
         // Expire keys first, so that a late response cannot hide that a key may have been absent.
         expireOverdueKeys(now)

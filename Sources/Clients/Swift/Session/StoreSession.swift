@@ -15,8 +15,8 @@ extension StoreClient {
     public nonisolated(nonsending) func withSession<Value>(
         ttl: Duration = .seconds(10), _ body: nonisolated(nonsending) (StoreSession) async throws -> Value
     ) async throws -> Value {
-        connection.holderCounter?.increment()
-        defer { connection.holderCounter?.decrement() }
+        connection.lockAndSessionCounter?.increment()
+        defer { connection.lockAndSessionCounter?.decrement() }
         let session = try StoreSession(self, ttl: ttl)
         let result: Result<Value, any Error>
         do { result = .success(try await body(session)) } catch { result = .failure(error) }
@@ -116,6 +116,7 @@ public final class StoreSession: Sendable {
         return failure
     }
 
+    /// Checks a session's TTL, and the keys and values that it will put.
     package static func validate(ttl: Duration, _ pairs: [(String, [UInt8])]) throws(StoreError) {
         guard ttl >= .seconds(1), ttl <= .seconds(86_400) else {
             throw StoreError(.invalid, "the TTL of a session must be between 1 second and 24 hours")

@@ -30,7 +30,7 @@ struct VersionedMap: Sendable {
 
     /// Applies a change from the watch stream with the number `stream`, unless the change is outdated. Returns whether
     /// the entries changed.
-    mutating func apply(_ change: Change, from stream: Int) -> Bool {
+    mutating func apply(_ change: Change, fromStream stream: Int) -> Bool {
         if change.kind == .put {
             return put(
                 Entry(key: change.key, value: change.value ?? [], version: change.version, expiresAt: change.expiresAt))
@@ -48,5 +48,7 @@ struct VersionedMap: Sendable {
     /// Removes the tombstones that `stream` delivered, because that stream has moved past these deletions. Tombstones
     /// from an earlier stream stay, because `stream` may not have reached their deletions yet, and could still deliver
     /// an older put.
-    mutating func removeTombstones(of stream: Int) { tombstones = tombstones.filter { $0.value.stream != stream } }
+    mutating func removeTombstones(fromStream stream: Int) {
+        tombstones = tombstones.filter { $0.value.stream != stream }
+    }
 }

@@ -16,7 +16,7 @@ struct ViewFeeder: Sendable {
     }
 
     private func runWatch() async {
-        var attempts = RetryBudget(within: connection.timeout)
+        var retryBudget = RetryBudget(within: connection.timeout)
         while !Task.isCancelled {
             let position = state.update { $0.beginStream() }
             await run(until: { $0.needsNewStream }) { await readStream(after: position) }
@@ -24,15 +24,15 @@ struct ViewFeeder: Sendable {
                 ($0.isCurrent || $0.position != position, $0.phase == .listed)
             }
             state.update { $0.endStream() }
-            if hasProgressed { attempts.restartTimeout() }
-            if !isPlannedReconnect { _ = await attempts.backoffIgnoringDeadline() }
+            if hasProgressed { retryBudget.restartTimeout() }
+            if !isPlannedReconnect { _ = await retryBudget.backoffIgnoringDeadline() }
         }
     }
 
     private func readStream(after position: String?) async {
         do throws(StoreError) {
             var stream = try await connection.watch(
-                WatchTarget(keyOrPrefix: prefix, isExactKey: false, includesValues: true, needsProgress: true),
+                WatchTarget(keyOrPrefix: prefix, isExactKey: false, includesValues: true, reportsLag: true),
                 after: position,
                 RetryBudget(within: connection.timeout))
             while !Task.isCancelled, var item = try await stream.next() {
@@ -48,27 +48,28 @@ struct ViewFeeder: Sendable {
     private func listAfterResets() async {
         while !Task.isCancelled {
             await state.wait { $0.needsListing($0.resetCount) }
-            await listKeys(after: state.read(\.resetCount))
+            await listKeys(afterReset: state.read(\.resetCount))
         }
     }
 
-    private func listKeys(after reset: Int) async {
+    private func listKeys(afterReset resetNumber: Int) async {
         let request = ListingRequest(
-            keys: KeySelection(prefix: prefix), delimiter: nil, includesValues: true, limit: .max)
-        var attempts = RetryBudget(within: connection.timeout)
+            selection: KeySelection(prefix: prefix), delimiter: nil, includesValues: true, limit: .max)
+        var retryBudget = RetryBudget(within: connection.timeout)
         var cursor = ""
-        while !Task.isCancelled, state.read({ $0.needsListing(reset) }) {
+        while !Task.isCancelled, state.read({ $0.needsListing(resetNumber) }) {
             do throws(StoreError) {
                 let page = try await connection.page(of: request, after: cursor)
-                state.update { $0.apply(page: page.entries, isLast: page.cursor == nil, after: reset) }
+                state.update { $0.apply(page: page.entries, isLast: page.cursor == nil, afterReset: resetNumber) }
                 cursor = page.cursor ?? ""
             } catch {
                 state.update { $0.handleFailure(error) }
-                _ = await attempts.backoffIgnoringDeadline()
+                _ = await retryBudget.backoffIgnoringDeadline()
             }
         }
     }
 
+    /// Runs `work`, and cancels it once the view's state meets `condition`.
     private func run(
         until condition: @escaping Monitor<ViewState>.Condition, _ work: @escaping @Sendable () async -> Void
     ) async {

@@ -27,13 +27,16 @@ struct ViewState: Sendable {
     /// The changes received so far of a transaction that is still incomplete.
     private var pendingChanges: [Change] = []
     private var pendingChangeBytes = 0
+    /// The number of the current watch stream. Each connection attempt increments it.
     private var streamNumber = 0
+    /// How often the entries that readers see have changed. Publishing a listing counts as one change.
     private var changeCount = 0
     private var isCaughtUp = false
 
     private(set) var phase = Phase.awaitingReset
     /// The number of resets so far. It identifies the listing that is currently needed.
     private(set) var resetCount = 0
+    /// The watch position at which the next stream resumes.
     private(set) var position: String?
     private(set) var needsNewStream = false
     private(set) var isEnded = false
@@ -52,6 +55,7 @@ struct ViewState: Sendable {
         ViewSnapshot(entriesByKey: phase == .following ? map.entries : lastPublishedEntries, isCurrent: isCurrent)
     }
 
+    /// Whether the listing for this reset, identified by its value of `resetCount`, is still needed.
     func needsListing(_ resetNumber: Int) -> Bool { phase == .listing && resetNumber == resetCount && !isEnded }
 
     /// Records that a new stream is about to connect. Returns the position to resume from.
@@ -72,9 +76,9 @@ struct ViewState: Sendable {
     mutating func apply(_ item: WatchItem) {
         guard !isEnded else { return }
         switch item {
-        case .reset(let id):
+        case .reset(let newPosition):
             beginReload(.listing)
-            position = id ?? position
+            position = newPosition ?? position
             resetCount += 1
         case _ where phase == .awaitingReset: break
         case .change(_, let decode):
@@ -84,18 +88,18 @@ struct ViewState: Sendable {
             pendingChanges.append(change)
             pendingChangeBytes += VersionedMap.size(key: change.key, value: change.value)
             if change.isLast { applyPendingChanges() }
-        case .heartbeat(let id, let isBehind):
+        case .heartbeat(let newPosition, let isBehind):
             // Older servers do not mark the end of a transaction. A heartbeat with a position implies that end, because
             // a position never falls inside a transaction.
-            if id != nil { applyPendingChanges() }
-            position = id ?? position
+            if newPosition != nil { applyPendingChanges() }
+            position = newPosition ?? position
             isCaughtUp = !isBehind
-            if isCaughtUp { handleCaughtUp(hasPosition: id != nil) }
+            if isCaughtUp { handleCaughtUp(hasPosition: newPosition != nil) }
         }
         checkLimits()
     }
 
-    mutating func apply(page: [Entry], isLast: Bool, after resetNumber: Int) {
+    mutating func apply(page: [Entry], isLast: Bool, afterReset resetNumber: Int) {
         guard needsListing(resetNumber) else { return }
         for entry in page { map.put(entry) }
         if isLast {
@@ -125,12 +129,12 @@ struct ViewState: Sendable {
         }
         guard phase == .following else { return }
         error = nil
-        if hasPosition { map.removeTombstones(of: streamNumber) }
+        if hasPosition { map.removeTombstones(fromStream: streamNumber) }
     }
 
     private mutating func applyPendingChanges() {
         for change in pendingChanges {
-            if map.apply(change, from: streamNumber), phase == .following { changeCount += 1 }
+            if map.apply(change, fromStream: streamNumber), phase == .following { changeCount += 1 }
         }
         clearPendingChanges()
     }

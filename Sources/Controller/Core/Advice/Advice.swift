@@ -31,10 +31,10 @@ package struct Advice {
         // In standby mode (while no controller is active), a running node that was wiped counts as down even if its
         // network works. Repairing the network would not help it, so the text says "runs with its data". A later step
         // covers such a node.
-        let runningCondition: String = view.settings.mode == .standby ? "runs with its data" : "runs"
+        let runningPhrase: String = view.settings.mode == .standby ? "runs with its data" : "runs"
         guard !view.joinedByInvitation(node) else {
             let text =
-                "To bring back \(name), repair its network if it \(runningCondition). If it is stopped and has its data, \(startInstruction)"
+                "To bring back \(name), repair its network if it \(runningPhrase). If it is stopped and has its data, \(startInstruction)"
             return [AdviceDocument(when: .hasDirectory, [name], text, startCommands(node))]
         }
         // Only the first configured node creates a cluster, but it does so as soon as the other configured nodes send
@@ -44,7 +44,7 @@ package struct Advice {
             map.system != nil
             && (launch?.mayCreateCluster != false || map.nodes.contains(where: view.joinedByInvitation))
         let text: String =
-            "To bring back \(name), repair its network if it \(runningCondition). If it is stopped, "
+            "To bring back \(name), repair its network if it \(runningPhrase). If it is stopped, "
             + (mayHelpCreateCluster ? "first mark its directory, so that it cannot create a cluster, and then " : "")
             + startInstruction
             + (mayHelpCreateCluster ? Self.requiredReleaseNote(for: node) : "")
@@ -159,9 +159,9 @@ package struct Advice {
 
     /// The step for a cluster that has split after a recovery into two continuations, which run independently of each
     /// other. The operator keeps either the continuation that `map` describes or the one on the nodes in `names`.
-    func chooseContinuationStep(over names: [String]) -> AdviceDocument {
+    func chooseContinuationStep(divergedNodes names: [String]) -> AdviceDocument {
         AdviceDocument(
-            when: .keepOtherBranch, names,
+            when: .keepOtherContinuation, names,
             "To keep this continuation of the cluster, stop \(Self.commaSeparated(names)), and follow any steps above. To keep "
                 + "the other one instead, stop \(Self.commaSeparated(map.nodes.map(\.name))), and follow the steps that kv "
                 + "status shows at \(Self.commaSeparated(names))")
@@ -170,7 +170,7 @@ package struct Advice {
     // MARK: Without a cluster map
 
     /// The steps to show when no process responds to `kv status`.
-    package static var stepsWithoutResponse: [AdviceDocument] {
+    package static var stepsWhenNothingResponds: [AdviceDocument] {
         let commands: [Command] = [
             command(["rejoin", "controller", "--data-dir", "DIR"]), command(["controller", "--config", "FILE"]),
         ]

@@ -27,13 +27,13 @@ package struct PlanAdvice {
 
     /// The entries of `plan.nodesToStop` that are no longer in the cluster map. The plan lists such a node by ID, as in
     /// `node 3`. The space character identifies these entries, because a node name never contains one.
-    private var unnamedNodes: [String] { plan.nodesToStop.filter { $0.contains(" ") } }
+    private var nodesListedByID: [String] { plan.nodesToStop.filter { $0.contains(" ") } }
 
-    /// A note that explains `unnamedNodes` to the operator; `nil` if there are none.
-    package var noteOnUnnamedNodes: String? {
-        guard !unnamedNodes.isEmpty else { return nil }
+    /// A note that explains `nodesListedByID` to the operator; `nil` if there are none.
+    package var noteOnNodesListedByID: String? {
+        guard !nodesListedByID.isEmpty else { return nil }
         return
-            "\(Advice.commaSeparated(unnamedNodes)): a number is the former ID of a node that was replaced or removed. It is stopped "
+            "\(Advice.commaSeparated(nodesListedByID)): a number is the former ID of a node that was replaced or removed. It is stopped "
             + "unless a process runs on that node's old data"
     }
 
@@ -53,17 +53,17 @@ package struct PlanAdvice {
         guard plan.needed || !plan.incomplete.isEmpty else { return [] }
         var steps: [AdviceDocument] = []
         if plan.assumption != nil {
-            var next: RecoveryRequest = request
-            next.restored = names(in: [.responded, .restoredFromCopy])
+            var requestWithRestoredNodes: RecoveryRequest = request
+            requestWithRestoredNodes.restored = names(in: [.responded, .restoredFromCopy])
             steps.append(
                 AdviceDocument(
                     when: .areOutdated, names(in: [.responded]), "If that is not so, plan with this command instead",
-                    [Self.recoverCommand(Self.commandOptions(next))]))
+                    [Self.recoverCommand(Self.commandOptions(requestWithRestoredNodes))]))
         }
         let text: String =
             plan.nodesToStop.isEmpty ? "To apply this plan" : "To apply this plan, first stop \(plan.processesToStop)"
-        let named: [String] = plan.nodesToStop.filter { !unnamedNodes.contains($0) }
-        let remark: String = noteOnUnnamedNodes.map { " (\($0))" } ?? ""
+        let named: [String] = plan.nodesToStop.filter { !nodesListedByID.contains($0) }
+        let remark: String = noteOnNodesListedByID.map { " (\($0))" } ?? ""
         return steps + [AdviceDocument(when: .areStopped, named, text + remark, [AdviceDocument.Command(applyCommand)])]
     }
 

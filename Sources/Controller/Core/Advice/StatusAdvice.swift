@@ -22,8 +22,8 @@ struct StatusAdvice {
         guard let map = view.clusterMap else { return stepsWithoutMap() }
         let running: [NodeID] = map.nodes.map(\.id).filter { view.detector.isLive($0) && view.heartbeats[$0] != nil }
         let advice = Advice(view: view, map: map, runningNodes: running)
-        if !view.droppedMembers.isEmpty { return stepsForDroppedMembers(advice) }
-        let down: [NodeRecord] = view.orderedMembers.filter { !view.detector.isLive($0.id) && !$0.isRemoving }
+        if !view.droppedNodes.isEmpty { return stepsForDroppedMembers(advice) }
+        let down: [NodeRecord] = view.orderedNodes.filter { !view.detector.isLive($0.id) && !$0.isRemoving }
         let dropped: [NodeInfo] = Array((map.dropped ?? []).prefix(Self.maximumNodes))
         // Steps based on an outdated map would name the wrong nodes, so only recommend planning a recovery. The output
         // of `kv recover` then names the nodes that the recovery needs.
@@ -31,12 +31,12 @@ struct StatusAdvice {
         var steps: [AdviceDocument] = down.prefix(Self.maximumNodes).flatMap { stepsToBringBack($0, advice) }
         // Only a controller can admit a new member.
         if hasController { steps += dropped.map(advice.replaceStep) }
-        if !divergedNodes.isEmpty { steps.append(advice.chooseContinuationStep(over: divergedNodes)) }
+        if !divergedNodes.isEmpty { steps.append(advice.chooseContinuationStep(divergedNodes: divergedNodes)) }
         if reasons.contains(where: { [.noQuorum, .noController, .recoveryNeeded].contains($0.code) }) {
             // Recommend a recovery only if nodes are missing. Nodes that are running, but have failing disks or network
             // links, need those fixed instead.
-            let lacksController: Bool = StandbyReport(view)?.hasEnoughRunningReplicas == false
-            let needsRecovery: Bool = lacksController || !down.isEmpty || hasReplicaOnUnavailableNode(map)
+            let lacksControllerReplicas: Bool = StandbyReport(view)?.hasEnoughRunningReplicas == false
+            let needsRecovery: Bool = lacksControllerReplicas || !down.isEmpty || hasReplicaOnUnavailableNode(map)
             return steps + (needsRecovery ? [Advice.planRecoveryStep(without: down.map(\.name))] : [])
         }
         guard hasController else { return steps }
@@ -52,6 +52,8 @@ struct StatusAdvice {
 
     private var hasController: Bool { view.settings.mode != .standby }
 
+    /// Whether a recovery is needed for a reason other than nodes that were rejected for their outdated data
+    /// directories. The controller's own state then cannot be trusted.
     private var isControllerStateOutdated: Bool {
         reasons.contains { $0.code == .recoveryNeeded } && admission.recoveryReasons(view).isEmpty
     }
@@ -76,7 +78,7 @@ struct StatusAdvice {
     /// The steps for members that have learned that a recovery dropped them. The witnesses are the nodes that reported
     /// that recovery.
     private func stepsForDroppedMembers(_ advice: Advice) -> [AdviceDocument] {
-        let ids: Set<NodeID> = Set(view.droppedMembers.compactMap { view.heartbeats[$0.id]?.leftBehind?.witness })
+        let ids: Set<NodeID> = Set(view.droppedNodes.compactMap { view.heartbeats[$0.id]?.leftBehind?.witness })
         let witnesses: [NodeInfo] = advice.map.nodes.filter { ids.contains($0.id) }
         return witnesses.map(advice.followWitnessStep) + [Advice.planRecoveryStep(without: witnesses.map(\.name))]
     }

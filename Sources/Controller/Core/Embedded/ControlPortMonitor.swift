@@ -61,7 +61,7 @@ struct ControlPortMonitor {
     /// Returns the replica of the system partition that should take over its leadership; `nil` if no transfer is needed
     /// now. Successors are chosen in circular order of node IDs, so that two nodes with unreachable control ports do
     /// not pass leadership back and forth. A retry skips the candidate that did not take over.
-    mutating func takeSuccessor(of me: NodeID, among members: [NodeID], failAfter: Int, now: Int) -> NodeID? {
+    mutating func chooseSuccessor(of me: NodeID, among members: [NodeID], failAfter: Int, now: Int) -> NodeID? {
         guard !blockedPeers.isEmpty, now >= cooldownEnd else { return nil }
         if let transferRequestedAt = tenure.transferRequestedAt, now < transferRequestedAt + Self.retryInterval {
             return nil

@@ -22,19 +22,19 @@ package actor EmbeddedController {
 
     /// Creates the controller for the node `name`. Call `run` to start it.
     /// - Parameters:
-    ///   - mayCreateCluster: whether this node creates the cluster if none of the configured nodes belongs to one.
+    ///   - isFounder: whether this node creates the cluster if none of the configured nodes belongs to one.
     ///     `allow_bootstrap` or `kv bootstrap` must also allow that.
     ///   - transferLeadership: makes the node transfer leadership of the system partition to the given replica.
     package init(
-        name: String, settings: ControllerSettings, mayCreateCluster: Bool, system: any SystemPartition, logger: Logger,
+        name: String, settings: ControllerSettings, isFounder: Bool, system: any SystemPartition, logger: Logger,
         transferLeadership: @escaping @Sendable (NodeID) -> Void
     ) {
         self.system = system
-        standby = StandbyController(host: name, settings: settings, watching: executor, logger: logger) {
+        standby = StandbyController(hostNodeName: name, settings: settings, watching: executor, logger: logger) {
             system.status
         }
         core = EmbeddedCore(
-            name: name, settings: settings, mayCreateCluster: mayCreateCluster, system: system, logger: logger,
+            name: name, settings: settings, isFounder: isFounder, system: system, logger: logger,
             clock: .system,
             transferLeadership: transferLeadership
         ) { SystemRandomNumberGenerator() }

@@ -41,13 +41,13 @@ package final class EmbeddedCore {
     /// The cluster ID in each peer's heartbeats, by node name. It lets a node without data recover the cluster of its
     /// peers.
     private var peerClusterIDs: [String: UInt64] = [:]
-    private var claimants = Claimants()
+    private var dropClaims = Claimants()
     private var loggedFailure: String?
     private var nextTakeoverAt: Int = .min
     private var nextWaitingNoticeAt: Int
 
     package init(
-        name: String, settings: ControllerSettings, mayCreateCluster: Bool, system: any SystemPartition, logger: Logger,
+        name: String, settings: ControllerSettings, isFounder: Bool, system: any SystemPartition, logger: Logger,
         clock: ControllerClock, transferLeadership: @escaping (NodeID) -> Void,
         makeRandom: @escaping () -> any RandomNumberGenerator
     ) {
@@ -58,7 +58,7 @@ package final class EmbeddedCore {
         self.logger = logger
         self.clock = clock
         self.makeRandom = makeRandom
-        founding = Founding(settings, isFounder: mayCreateCluster)
+        founding = Founding(settings, isFounder: isFounder)
         nextWaitingNoticeAt = clock.monotonic() + 3_000
     }
 
@@ -90,7 +90,7 @@ package final class EmbeddedCore {
     /// Whether a node of an existing cluster has recently sent a heartbeat here. See `Heartbeat.hasDetectedCluster`.
     package var hasDetectedCluster: Bool { founding.hasDetectedCluster(now: clock.monotonic()) }
     /// The names of untrusted nodes that claim that a recovery has dropped this node, for `Heartbeat.dropClaimants`.
-    package var dropClaimants: [String] { claimants.names(now: clock.monotonic()) }
+    package var dropClaimants: [String] { dropClaims.names(now: clock.monotonic()) }
 
     /// The status to show while this node has no cluster map.
     /// - Parameter memberAddress: the control address of a node that has a map, if one is known and can be trusted.
@@ -113,7 +113,8 @@ package final class EmbeddedCore {
             if let core = activeCore() {
                 checkControlPort(for: core)
                 core.tick(nowMilliseconds: clock.monotonic())
-                guard try core.systemChanges.adopt(.reported(in: core.view) ?? SharedSettings(settings)) else { return }
+                guard try core.systemChanges.adoptIfAgreed(.reportedChange(in: core.view) ?? SharedSettings(settings))
+                else { return }
                 logger.notice("cluster settings changed: restarting the controller")
                 core.flush()
                 stepDown()
@@ -121,7 +122,7 @@ package final class EmbeddedCore {
                 core.tick(nowMilliseconds: clock.monotonic())
                 guard core.clusterMap != nil else { return }
                 role = .idle
-                seedMap = try core.systemChanges.seedMap(on: settings.nodes)
+                seedMap = try core.systemChanges.makeSeedMap(on: settings.nodes)
             }
         } catch {
             logFailure(error)
@@ -132,7 +133,7 @@ package final class EmbeddedCore {
         founding.recordHeartbeat(heartbeat, now: clock.monotonic())
         if heartbeat.isCopy == true {
             guard recoveringCore == nil, let core = activeCore() else { throw .notActive }
-            return try handle(heartbeat, by: core)
+            return try replyAsLeader(heartbeat, using: core)
         }
         guard !recordDropReport(heartbeat) else { throw .notActive }
         if heartbeat.credential.standing(among: system.status.map?.nodes ?? []).permits(.participate) {
@@ -150,7 +151,7 @@ package final class EmbeddedCore {
             reply.ballot = .zero
             return reply.fence == nil ? MapRelay.noOpReply(heartbeat) : reply
         }
-        if let core = activeCore() { return try handle(heartbeat, by: core) }
+        if let core = activeCore() { return try replyAsLeader(heartbeat, using: core) }
         let status = system.status
         // The address is recorded only if the sender is not connected. A node that is still connected has not changed
         // its address, so a different address would belong to a copy of the node.
@@ -178,7 +179,7 @@ package final class EmbeddedCore {
         if map.isTrustedWitness(heartbeat), !status.connectedPeers.contains(heartbeat.node) {
             system.recordDrop(of: me, by: heartbeat.node)
         } else {
-            claimants.record(heartbeat.name, now: clock.monotonic())
+            dropClaims.record(heartbeat.name, now: clock.monotonic())
         }
         return true
     }
@@ -197,15 +198,18 @@ package final class EmbeddedCore {
         guard let map = core.clusterMap, let me = map.node(named: name) else { return }
         let (limits, now) = (core.view.detector.limits, clock.monotonic())
         portMonitor.update(connected: system.status.connectedPeers, limits: limits, now: now)
-        core.note(controlPort: portMonitor, of: me)
+        core.recordControlPortStatus(from: portMonitor, of: me)
         let members = map.system?.members ?? []
-        if let successor = portMonitor.takeSuccessor(of: me.id, among: members, failAfter: limits.failAfter, now: now) {
+        if let successor = portMonitor.chooseSuccessor(of: me.id, among: members, failAfter: limits.failAfter, now: now)
+        {
             core.flush()
             transferLeadership(successor)
         }
     }
 
-    private func handle(_ heartbeat: Heartbeat, by core: ControllerCore) throws(ControllerError) -> HeartbeatReply {
+    private func replyAsLeader(_ heartbeat: Heartbeat, using core: ControllerCore) throws(ControllerError)
+        -> HeartbeatReply
+    {
         // A heartbeat with a newer map than the core's makes the core raise an alarm that its state is outdated. A
         // newer map is normal if another controller has taken over, so rule that out first.
         guard heartbeat.mapEpoch <= core.clusterMap?.epoch ?? 0 || confirmStateIsCurrent() else { throw .notActive }
@@ -294,7 +298,7 @@ package final class EmbeddedCore {
 
     package func beginRecovery(_ request: RecoveryRequest) throws(ControllerError) {
         let core: ControllerCore
-        if let running = recoveringCore ?? activeCore() { core = running } else { core = try makeStandby(request) }
+        if let running = recoveringCore ?? activeCore() { core = running } else { core = try makeRecoveryCore(request) }
         try core.beginRecovery(request)
         recoveringCore = core
     }
@@ -312,7 +316,7 @@ package final class EmbeddedCore {
         }
         stepDown()
         let responders = document.nodes.filter { [.responded, .restoredFromCopy].contains($0.state) }.map(\.name)
-        seedMap = try core.systemChanges.seedMap(on: responders, isRecovery: true)
+        seedMap = try core.systemChanges.makeSeedMap(on: responders, isRecovery: true)
         return document
     }
 
@@ -335,7 +339,7 @@ package final class EmbeddedCore {
     package func cancelRecovery() { recoveringCore.take()?.cancelRecovery() }
 
     /// Creates a temporary core for a cluster that has no active controller. That core can commit only a recovery.
-    private func makeStandby(_ request: RecoveryRequest) throws(ControllerError) -> ControllerCore {
+    private func makeRecoveryCore(_ request: RecoveryRequest) throws(ControllerError) -> ControllerCore {
         let names: [String] = request.included + settings.nodes + peerClusterIDs.keys.sorted()
         let peersCluster: UInt64? = names.filter { !request.excluded.contains($0) }.compactMap { peerClusterIDs[$0] }
             .first

@@ -28,40 +28,40 @@ package struct BootstrapProgress: Sendable {
 struct Founding {
     private var missingNodes: [String]
     private var isEligibleFounder: Bool
-    private var isAllowed: Bool
+    private var isBootstrapAllowed: Bool
     private let expectsCluster: Bool
     /// How long to wait for heartbeats from an existing cluster, in milliseconds. It is long enough for a node's search
     /// for its controller to time out and restart.
     private let discoveryMilliseconds: Int
     private var earliestCreationAt: Int = 0
     /// The last node of an existing cluster that sent a heartbeat here, and when.
-    private var lastExistingMember: (name: String, at: Int)?
+    private var lastExistingClusterNode: (name: String, at: Int)?
     /// The last node that reported receiving a heartbeat from an existing cluster, and when.
     private var lastClusterReporter: (name: String, at: Int)?
 
     init(_ settings: ControllerSettings, isFounder: Bool) {
         missingNodes = settings.nodes
-        isAllowed = settings.allowsBootstrap
+        isBootstrapAllowed = settings.allowsBootstrap
         expectsCluster = settings.expectsCluster
         isEligibleFounder = isFounder && !expectsCluster && !settings.nodes.isEmpty
         discoveryMilliseconds = settings.hasNoEarlierCluster ? 0 : 2 * settings.heartbeatMilliseconds + 1_500
     }
 
-    var mayCreateCluster: Bool { isEligibleFounder && isAllowed }
+    var mayCreateCluster: Bool { isEligibleFounder && isBootstrapAllowed }
 
     /// The nodes that the founder is waiting for.
     var awaitedNodes: [String] { isEligibleFounder ? missingNodes : [] }
 
     /// Whether this node has seen no sign of an existing cluster.
     func mayBeNewCluster(now: Int) -> Bool {
-        !expectsCluster && lastExistingMember == nil
+        !expectsCluster && lastExistingClusterNode == nil
             && lastClusterReporter.map { now >= $0.at + discoveryMilliseconds } ?? true
     }
 
     /// Overrides `allow_bootstrap` for this process. All other conditions still apply.
     mutating func allowCreation(now: Int) -> BootstrapProgress {
-        let wasAllowed: Bool = isAllowed
-        isAllowed = true
+        let wasAllowed: Bool = isBootstrapAllowed
+        isBootstrapAllowed = true
         let waitingMessage: String = missingNodes.isEmpty ? "The cluster is being created." : notCreatedError.message
         return BootstrapProgress(wasAlreadyAllowed: wasAllowed, obstacle: obstacle(now: now) ?? waitingMessage)
     }
@@ -71,20 +71,21 @@ struct Founding {
     /// Whether a node of an existing cluster has recently sent a heartbeat here. If so, this node must notify the
     /// founder, because that cluster may be unable to reach any other configured node.
     func hasDetectedCluster(now: Int) -> Bool {
-        lastExistingMember.map { now < $0.at + discoveryMilliseconds } ?? false
+        lastExistingClusterNode.map { now < $0.at + discoveryMilliseconds } ?? false
     }
 
     /// The reason why no cluster is created even if all configured nodes are running; `nil` if there is none.
     func obstacle(now: Int) -> String? {
         let consequence: String = "so no new cluster is created"
-        if let lastExistingMember {
-            return "It has received heartbeats from \(lastExistingMember.name) of an existing cluster, \(consequence)"
+        if let lastExistingClusterNode {
+            return
+                "It has received heartbeats from \(lastExistingClusterNode.name) of an existing cluster, \(consequence)"
         }
         if let lastClusterReporter, now < lastClusterReporter.at + discoveryMilliseconds {
             return "\(lastClusterReporter.name) knows of an existing cluster, \(consequence)"
         }
         if expectsCluster { return Bootstrap.existingClusterMessage("this node") }
-        return isAllowed ? nil : Bootstrap.forbiddenMessage
+        return isBootstrapAllowed ? nil : Bootstrap.forbiddenMessage
     }
 
     var notCreatedError: ControllerError {
@@ -97,7 +98,7 @@ struct Founding {
 
     mutating func recordHeartbeat(_ heartbeat: Heartbeat, now: Int) {
         if heartbeat.mapEpoch > 0 {
-            lastExistingMember = (heartbeat.name, now)
+            lastExistingClusterNode = (heartbeat.name, now)
             ruleOutCreation()
         }
         // A report from another node only postpones cluster creation. The reported cluster may be nothing more than a

@@ -22,9 +22,9 @@ struct Seed: Codable {
         // The newest event is always kept, so that its ID is not reused.
         let all: [ClusterEvent] = store.events.eventLog.events
         let kept: [ClusterEvent] = all.filter { !$0.isRoutine || $0.id == all.last?.id }.suffix(Self.maximumEvents)
-        let restores: [ClusterEvent] = RestoreReport.unfinished(in: all).filter { $0.id != all.last?.id }
+        let unfinishedRestores: [ClusterEvent] = RestoreReport.unfinished(in: all).filter { $0.id != all.last?.id }
         state = store.state
-        events = (kept + restores).sorted { $0.id < $1.id }
+        events = (kept + unfinishedRestores).sorted { $0.id < $1.id }
         state.settings = state.settings ?? SharedSettings(settings)
     }
 

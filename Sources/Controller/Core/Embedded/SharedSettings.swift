@@ -28,7 +28,7 @@ struct SharedSettings: Hashable, Sendable, Codable {
 
     /// The settings in a member's latest heartbeat, if they differ from the stored settings and are in the range that a
     /// configuration file allows.
-    static func reported(in view: ClusterView) -> SharedSettings? {
+    static func reportedChange(in view: ClusterView) -> SharedSettings? {
         let stored = view.state.settings?.checksum
         for member in view.state.members {
             guard let report = view.heartbeats[member.id], report.settingsChecksum != stored, let new = decoded(report)

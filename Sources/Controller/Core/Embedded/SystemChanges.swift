@@ -13,14 +13,14 @@ struct SystemChanges {
     let view: ClusterView
 
     /// The current map, plus a new system partition whose replicas are chosen from the nodes in `names`.
-    func seedMap(on names: [String], isRecovery: Bool = false) throws(ControllerError) -> ClusterMap {
+    func makeSeedMap(on names: [String], isRecovery: Bool = false) throws(ControllerError) -> ClusterMap {
         let map = try view.currentMap()
-        let hosts = view.orderedMembers.filter { names.contains($0.name) && $0.controlAddress != nil }
+        let hosts = view.orderedNodes.filter { names.contains($0.name) && $0.controlAddress != nil }
         let staying = hosts.filter { !$0.isDraining }
         let planner = SystemPlanner(
             nodes: (staying.isEmpty ? hosts : staying).map { host in
                 var node = MovePlanner.Node(id: host.id, zone: host.zone)
-                node.isZoneIsolated = view.isolatesZones
+                node.requiresDistinctZone = view.isolatesZones
                 return node
             })
         guard map.level >= ClusterLevel.embeddedController,
@@ -46,7 +46,7 @@ struct SystemChanges {
         try requireOfAllMembers("these nodes are down or unresponsive:", "Start or remove them") {
             view.heartbeats[$0.id] != nil && view.detector.isLive($0.id) && !view.isUnresponsive($0.id)
         }
-        let seeded = try seedMap(on: view.state.members.map(\.name))
+        let seeded = try makeSeedMap(on: view.state.members.map(\.name))
         try store.commit { _, map in map = seeded }
         store.events.logger.notice("controller retired: the nodes now elect the controller")
     }
@@ -79,7 +79,7 @@ struct SystemChanges {
     }
 
     /// Stores the settings if all configuration files agree on them. Returns whether the stored settings changed.
-    func adopt(_ settings: SharedSettings) throws(ControllerError) -> Bool {
+    func adoptIfAgreed(_ settings: SharedSettings) throws(ControllerError) -> Bool {
         guard settings != store.state.settings, !store.isReadOnly, settings.isReportedByAllNodes(view) else {
             return false
         }
@@ -95,10 +95,12 @@ struct SystemChanges {
             && view.heartbeats[leader]?.unreachable?.contains(node) != true
     }
 
+    /// Throws unless `holds` is true for every node. The error message consists of `cause`, the names of the nodes that
+    /// fail the check, and `fix`.
     private func requireOfAllMembers(_ cause: String, _ fix: String, _ holds: (NodeRecord) -> Bool)
         throws(ControllerError)
     {
-        let names = view.orderedMembers.filter { !holds($0) }.map(\.name)
+        let names = view.orderedNodes.filter { !holds($0) }.map(\.name)
         guard !names.isEmpty else { return }
         throw ControllerError(
             .conflict, "Cannot retire the controller: \(cause) \(names.joined(separator: ", ")). \(fix), then retry.")

@@ -14,7 +14,7 @@ final class SystemPersistence: StatePersistence {
     }
 
     /// The highest durable position in a node's journal.
-    private struct Position: Codable {
+    private struct JournalPosition: Codable {
         var node: NodeID
         var durable: UInt64
     }
@@ -46,7 +46,7 @@ final class SystemPersistence: StatePersistence {
         } else {
             head = try writeSeed()
         }
-        for position: Position in try decodeList(Self.positionsRecordNumber) {
+        for position: JournalPosition in try decodeList(Self.positionsRecordNumber) {
             guard let index = head.state.nodes.firstIndex(where: { $0.id == position.node }) else { continue }
             head.state.nodes[index].durable = max(head.state.nodes[index].durable, position.durable)
         }
@@ -73,7 +73,8 @@ final class SystemPersistence: StatePersistence {
         if map != nil || Self.withoutPositions(state) != Self.withoutPositions(savedHead.state) {
             try write(head, to: Self.headRecordNumber)
         } else if zip(state.nodes, savedHead.state.nodes).contains(where: Self.hasAdvanced) {
-            try write(state.nodes.map { Position(node: $0.id, durable: $0.durable) }, to: Self.positionsRecordNumber)
+            try write(
+                state.nodes.map { JournalPosition(node: $0.id, durable: $0.durable) }, to: Self.positionsRecordNumber)
         } else {
             // There is nothing to write, but the state must still be confirmed as current: a request that has no effect
             // on a stale state might have had an effect on the current state.
@@ -88,7 +89,7 @@ final class SystemPersistence: StatePersistence {
 
     /// Called with the result of a recovery. Stores nothing, and revokes this object, because the recovered state
     /// becomes the `Seed` of a new system partition, and the old partition is fenced.
-    func replace(_ state: ControllerState, map: ClusterMap) { revoke() }
+    func installRecovery(_ state: ControllerState, map: ClusterMap) { revoke() }
 
     @discardableResult
     func revoke(_ error: ControllerError = .notActive) -> StorageError {

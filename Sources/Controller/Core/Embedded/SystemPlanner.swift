@@ -10,8 +10,8 @@ struct SystemPlanner {
     /// The nodes that can run a controller. Only those that are `.up` become new replicas.
     let nodes: [MovePlanner.Node]
 
-    /// The number of replicas if `hosts` nodes can each hold one.
-    static func replicaCount(for hosts: Int) -> Int { hosts >= 5 ? 5 : hosts >= 3 ? 3 : 1 }
+    /// The number of replicas if `hostCount` nodes can each hold one.
+    static func replicaCount(for hostCount: Int) -> Int { hostCount >= 5 ? 5 : hostCount >= 3 ? 3 : 1 }
 
     /// The membership of a new system partition; `nil` if no node can hold a replica.
     /// - Parameter recoveryEpoch: the epoch of the cluster recovery that creates the partition, if any. All replicas
@@ -55,6 +55,8 @@ struct SystemPlanner {
             ? [] : Self.onePerZone(candidates + leaving).dropFirst(candidates.count).map(\.id)
         let size = Self.replicaCount(for: max(candidates.count, min(3, candidates.count + fallbackMembers.count)))
         var chosen: [MovePlanner.Node] = []
+        /// Orders the candidates, lowest first: by zone overlap with the chosen nodes, then current replicas before
+        /// other nodes, then live nodes before others, then by position in `candidates`.
         func cost(_ index: Int) -> (Int, Int, Int, Int) {
             let node = candidates[index]
             return (Self.zoneOverlap(node, chosen), current.contains(node.id) ? 0 : 1, isLive(node.id) ? 0 : 1, index)
@@ -69,7 +71,7 @@ struct SystemPlanner {
     /// With `isolate_zones`, the first node of each zone; otherwise all nodes.
     private static func onePerZone(_ nodes: [MovePlanner.Node]) -> [MovePlanner.Node] {
         var zones: Set<String> = []
-        return nodes.filter { !$0.isZoneIsolated || $0.zone.isEmpty || zones.insert($0.zone).inserted }
+        return nodes.filter { !$0.requiresDistinctZone || $0.zone.isEmpty || zones.insert($0.zone).inserted }
     }
 
     private func isLive(_ id: NodeID) -> Bool { nodes.contains { $0.id == id && $0.condition.isLive } }

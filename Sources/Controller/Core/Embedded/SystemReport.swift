@@ -6,6 +6,7 @@ import KVProtocols
 struct SystemReport {
     let view: ClusterView
 
+    /// The problems of the system partition that affect the cluster's health status.
     func reasons() -> [Reason] {
         if let standby = StandbyReport(view) { return [standby.reason] }
         guard let system = view.clusterMap?.system else { return [] }
@@ -15,6 +16,7 @@ struct SystemReport {
         return [Reason(.underReplicated, "The controller's state is under-replicated")]
     }
 
+    /// A health note that names the nodes whose configuration differs from the stored `SharedSettings`, if any.
     func notes() -> [String] {
         guard let stored = view.state.settings else { return [] }
         let names: [String] = view.state.members.compactMap { view.heartbeats[$0.id] }
@@ -31,7 +33,7 @@ struct SystemReport {
     /// move. Without that map, they cannot elect a controller unless the previous replicas take part.
     func isMoving(_ history: HealthHistory) -> Bool {
         guard view.settings.mode != .standby, let map = view.clusterMap, let system = map.system else { return false }
-        let epoch: UInt64 = history.epoch(ofSystemIn: map)
+        let epoch: UInt64 = history.systemChangeEpoch(in: map)
         if system.isJoint
             || system.members.contains(where: { canVote($0) && view.heartbeats[$0]?.mapEpoch ?? 0 < epoch })
         {

@@ -29,7 +29,7 @@ struct AuditEvents {
                 ofWallMilliseconds: Int(min(record.timeMs, CounterRange.maximumUnixSeconds * 1_000))),
             action: record.action, client: record.client, outcome: record.outcome)
         (audit.target, audit.token, audit.via) = (record.target.isEmpty ? nil : record.target, record.token, record.via)
-        store.events.append(audit, Self.message(of: record))
+        store.events.appendAudit(audit, Self.message(of: record))
         if let lost = store.state.lost, let event = store.events.eventLog.events.last {
             let stillLost: LostPartitions? = RestoreReport.remainingLosses(of: lost, after: event)
             if stillLost != lost { store.updateAndSaveLater { $0.lost = stillLost } }

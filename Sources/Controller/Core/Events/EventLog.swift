@@ -77,7 +77,7 @@ struct EventLog {
     }
 
     /// Up to `limit` events with IDs above `after`, oldest first. Without `after`, the newest events.
-    func page(after: UInt64?, limit: Int) -> [ClusterEvent] {
+    func listEvents(after: UInt64?, limit: Int) -> [ClusterEvent] {
         guard let after else { return Array(events.suffix(max(0, limit))) }
         // This log has not issued the ID `after`. The client got it from a log that has since been lost, so every event
         // is new to that client.
@@ -87,6 +87,7 @@ struct EventLog {
 }
 
 extension ClusterEvent {
+    /// Whether this is the audit event of an action that applications and scripts may perform arbitrarily often.
     var isRoutine: Bool { audit.map { AuditRecord.isRoutine($0.action) } ?? false }
 }
 

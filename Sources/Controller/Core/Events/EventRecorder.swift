@@ -25,7 +25,7 @@ final class EventRecorder {
 
     /// Adds an audit event. It writes no log line, because the process that performed the audited action has already
     /// logged that action.
-    func append(_ audit: ClusterEvent.Audit, _ message: String) {
+    func appendAudit(_ audit: ClusterEvent.Audit, _ message: String) {
         _ = eventLog.append(.audit, .info, message, node: nil, audit: audit, wall: clock.wall())
     }
 

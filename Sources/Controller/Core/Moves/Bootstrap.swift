@@ -10,7 +10,7 @@ struct Bootstrap {
         + "bootstrap to create an empty cluster"
 
     private var firstContactAt: Int?
-    private var isRequested = false
+    private var isAllowedByOperator = false
 
     static func existingClusterMessage(_ name: String) -> String {
         "The data directory of \(name) belongs to an existing cluster, so no new cluster is created. To create one "
@@ -23,20 +23,20 @@ struct Bootstrap {
         // A node's report of an existing cluster prevents creation. With an embedded controller, `Founding` handles
         // these reports instead.
         if view.settings.mode == .separate,
-            let node = view.orderedMembers.first(where: { view.heartbeats[$0.id]?.hasDetectedCluster == true })
+            let node = view.orderedNodes.first(where: { view.heartbeats[$0.id]?.hasDetectedCluster == true })
         {
             return Self.existingClusterMessage(node.name)
         }
-        return view.settings.allowsBootstrap || isRequested ? nil : Self.forbiddenMessage
+        return view.settings.allowsBootstrap || isAllowedByOperator ? nil : Self.forbiddenMessage
     }
 
     /// Overrides `allow_bootstrap` for this process. All other conditions still apply.
-    mutating func request(_ view: ClusterView, need: RecoveryNeed?) -> BootstrapProgress {
-        let wasAllowed: Bool = view.settings.allowsBootstrap || isRequested
-        isRequested = true
+    mutating func allowCreation(_ view: ClusterView, recoveryNeed: RecoveryNeed?) -> BootstrapProgress {
+        let wasAllowed: Bool = view.settings.allowsBootstrap || isAllowedByOperator
+        isAllowedByOperator = true
         let waitingMessage = "A new cluster is created when the configured nodes are running."
         return BootstrapProgress(
-            wasAlreadyAllowed: wasAllowed, obstacle: need?.reason ?? obstacle(view) ?? waitingMessage)
+            wasAlreadyAllowed: wasAllowed, obstacle: recoveryNeed?.reason ?? obstacle(view) ?? waitingMessage)
     }
 
     mutating func recordContact(now: Int) { firstContactAt = firstContactAt ?? now }
@@ -46,7 +46,7 @@ struct Bootstrap {
     /// `.founding` mode, all configured nodes are always required.
     func makeFirstMap(_ view: ClusterView, store: StateStore, now: Int) {
         guard view.clusterMap == nil, let firstContactAt, !store.isReadOnly, obstacle(view) == nil else { return }
-        let present = view.orderedMembers.filter { view.detector.isLive($0.id) && !$0.isDraining }
+        let present = view.orderedNodes.filter { view.detector.isLive($0.id) && !$0.isDraining }
         let areAllPresent = !view.settings.nodes.isEmpty && present.count >= view.settings.nodes.count
         let policy = PolicyStatus(view: view).desiredPolicy
         let requiredCount =

@@ -8,7 +8,7 @@ struct ClusterChanges {
     let store: StateStore
     let monitor: NodeMonitor
 
-    private var status: PolicyStatus { PolicyStatus(view: monitor.view) }
+    private var policyStatus: PolicyStatus { PolicyStatus(view: monitor.view) }
 
     func setPolicy(_ policy: ReplicationPolicy) throws(ControllerError) {
         try check(policy)
@@ -30,12 +30,12 @@ struct ClusterChanges {
                 "The replication policy cannot change during this upgrade, because nodes of the old release "
                     + "take quorum sizes from their own configuration. Finish the upgrade first: kv upgrade")
         }
-        guard policy.replicas <= status.replicaCapacity else {
+        guard policy.replicas <= policyStatus.replicaCapacity else {
             throw ControllerError(
                 .conflict,
                 "Replication factor \(policy.replicas) needs that many "
                     + "\(monitor.view.isolatesZones ? "zones with " : "")nodes that are not draining, but the "
-                    + "cluster has \(status.replicaCapacity). Add nodes first."
+                    + "cluster has \(policyStatus.replicaCapacity). Add nodes first."
             )
         }
     }
@@ -43,10 +43,11 @@ struct ClusterChanges {
     /// Puts the desired replication policy into the cluster map, once the cluster level guarantees that every node
     /// takes quorum sizes from the partitions' memberships and not from its own configuration.
     func adoptPolicy() {
-        guard let map = store.clusterMap, map.level >= ClusterLevel.quorums, map.policy != status.desiredPolicy else {
+        guard let map = store.clusterMap, map.level >= ClusterLevel.quorums, map.policy != policyStatus.desiredPolicy
+        else {
             return
         }
-        let policy = status.desiredPolicy
+        let policy = policyStatus.desiredPolicy
         do {
             try store.commit { _, map in map?.policy = policy }
         } catch {
@@ -59,7 +60,7 @@ struct ClusterChanges {
     func finishUpgrade() throws(ControllerError) {
         let map = try monitor.view.currentMap()
         guard map.level < ClusterLevel.newest else { return }
-        let outdatedNodes = UpgradeStatus(view: monitor.view).membersBelow(ClusterLevel.newest)
+        let outdatedNodes = UpgradeStatus(view: monitor.view).nodeNamesBelowLevel(ClusterLevel.newest)
         guard outdatedNodes.isEmpty else {
             throw ControllerError(
                 .conflict,

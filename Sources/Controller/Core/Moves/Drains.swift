@@ -110,25 +110,25 @@ struct Drains {
             // A drain's task (its entry in `work`) is ended after `isDrained` is saved. A controller that stops in
             // between leaves the task behind, so a drained node may still have one.
             let hasTask = store.state.work.contains { $0.kind == .drain && $0.node == record.id }
-            let removes: Bool =
+            let removesNode: Bool =
                 record.isRemoving && !(record.isRemovalDeferred == true && monitor.detector.isLive(record.id))
-            guard !record.isDrained || removes || hasTask else { continue }
+            guard !record.isDrained || removesNode || hasTask else { continue }
             guard !map.partitions.contains(where: { $0.contains(record.id) }), map.system?.contains(record.id) != true
             else { continue }
             do {
-                try endDrain(of: record, removes: removes, now: now)
-                if removes { onRemoval(record.name) }
+                try endDrain(of: record, removesNode: removesNode, now: now)
+                if removesNode { onRemoval(record.name) }
             } catch {
                 store.events.logger.debug("drain completion postponed", metadata: ["reason": "\(error)"])
             }
         }
     }
 
-    private func endDrain(of node: NodeRecord, removes: Bool, now: Int) throws(ControllerError) {
+    private func endDrain(of node: NodeRecord, removesNode: Bool, now: Int) throws(ControllerError) {
         try store.commit { state, map in
             guard let index = state.nodes.firstIndex(where: { $0.name == node.name }) else { return }
             state.nodes[index].isDrained = true
-            guard removes else { return }
+            guard removesNode else { return }
             state.nodes[index].isRemoved = true
             state.nodes[index].retired.append(node.incarnation)
             map?.nodes.removeAll { $0.id == node.id }
@@ -142,7 +142,7 @@ struct Drains {
                 .nodeDrained, .info, "\(node.name) is drained\(durationText) and is safe to stop", node: node.name,
                 metrics)
         }
-        guard removes else { return }
+        guard removesNode else { return }
         monitor.forget(node.id)
         store.events.log(.nodeRemoved, .info, "\(node.name) was removed from the cluster", node: node.name)
     }

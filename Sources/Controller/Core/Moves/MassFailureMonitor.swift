@@ -4,14 +4,14 @@ import KVProtocols
 
 /// Raises and clears the alarm that pauses re-replication after a mass failure, and stores acknowledgements.
 struct MassFailureMonitor {
-    private(set) var alarm: LossAlarm
+    private(set) var alarm: MassFailureAlarm
     /// When the alarm was raised.
     private var alarmedAt = 0
     private let store: StateStore
 
     init(store: StateStore) {
         self.store = store
-        alarm = LossAlarm(acknowledgedNodes: store.state.acknowledged)
+        alarm = MassFailureAlarm(acknowledgedNodes: store.state.acknowledged)
     }
 
     mutating func updateAlarm(_ view: ClusterView, now: Int) {
@@ -19,14 +19,14 @@ struct MassFailureMonitor {
         // The set of nodes with replicas is needed only while a node is down.
         let isAllUp = view.state.members.allSatisfy { view.detector.isLive($0.id) }
         let nodesWithReplicas = isAllUp ? [] : Set(map.partitions.flatMap(\.everyone))
-        var downNodes: [LossAlarm.FailedNode] = []
+        var downNodes: [MassFailureAlarm.FailedNode] = []
         var total = 0
         for record in view.state.members {
             let isLive = view.detector.isLive(record.id)
             guard isLive || nodesWithReplicas.contains(record.id) else { continue }
             total += 1
             if !isLive, let status = view.detector.status(of: record.id) {
-                downNodes.append(LossAlarm.FailedNode(node: record.id, failedAt: status.changedAt))
+                downNodes.append(MassFailureAlarm.FailedNode(node: record.id, failedAt: status.changedAt))
             }
         }
         let awaitingFirstHeartbeat = Set(

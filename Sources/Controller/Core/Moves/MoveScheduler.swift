@@ -23,8 +23,9 @@ struct MoveScheduler {
 
     /// The number of partitions that should move but have not started yet.
     var waitingMoveCount: Int { planner.waitingCount }
-    var shortage: SpaceShortage { planner.shortage }
+    var spaceShortage: SpaceShortage { planner.shortage }
 
+    /// Whether the planner is known to have no steps for this input.
     func isIdle(_ input: MovePlanner.Input?) -> Bool { idleInput != nil && idleInput == input }
 
     /// Plans the next steps of the partitions' moves, and commits them to the cluster map.
@@ -65,7 +66,7 @@ struct MoveScheduler {
     ///   - yielding: the nodes that must transfer their leadership to their peers.
     func input(_ view: ClusterView, isHalted: Bool, yielding: Set<NodeID>, now: Int) -> MovePlanner.Input? {
         guard let map = view.clusterMap else { return nil }
-        let nodes = view.orderedMembers.map { record in
+        let nodes = view.orderedNodes.map { record in
             var condition = view.detector.status(of: record.id)?.condition ?? .lost
             // Do not wait for the return of a node that is being removed.
             if record.isRemoving, !condition.isLive { condition = .lost }
@@ -81,7 +82,7 @@ struct MoveScheduler {
                 id: record.id, zone: record.zone, condition: condition,
                 isStable: view.detector.isStable(record.id, now: now), isDraining: record.isDraining,
                 weight: record.weight ?? PlacementNode.defaultWeight)
-            node.isZoneIsolated = view.isolatesZones
+            node.requiresDistinctZone = view.isolatesZones
             return node
         }
         var input = MovePlanner.Input(

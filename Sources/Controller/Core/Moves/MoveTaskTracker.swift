@@ -81,6 +81,8 @@ final class MoveTaskTracker {
 
     private func begin(_ task: MoveTask) { store.updateAndSaveLater { $0.work.append(task) } }
 
+    /// Adds the keys and bytes of a finished move to its tasks. `membership` is the partition's membership during the
+    /// move.
     private func recordCopiedData(_ partition: Int, under membership: Membership, leader: NodeID?) {
         let hasNewMember = membership.members.contains { membership.previous?.contains($0) == false }
         let reported = speed.removeEntry(PartitionID(UInt16(partition)), epoch: membership.epoch)

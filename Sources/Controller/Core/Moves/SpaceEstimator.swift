@@ -13,6 +13,7 @@ struct SpaceEstimator {
         var available: [NodeID: UInt64] = [:]
         /// The time since which a new member has been reporting that it has no space left; `nil` if none reports that.
         var exhaustedAt: Int?
+        /// The new members that had no space left when the move was judged to be out of space; `nil` before that.
         var outOfSpaceNodes: Set<NodeID>?
     }
 
@@ -82,11 +83,13 @@ struct SpaceEstimator {
     /// The available space of the nodes and the estimated sizes of the partitions. O(nodes) if every node has enough
     /// space for all of the cluster's data, and otherwise O(partitions).
     func budget(_ view: ClusterView) -> SpaceBudget {
-        let total: Double =
+        let totalDataBytes: Double =
             view.heartbeats.values.reduce(0) { $0 + Double($1.bytesOnDisk) } * (sizeFactors.values.max() ?? 1)
         var available: [NodeID: UInt64] = [:]
         for (node, report) in view.heartbeats {
-            if let bytes = report.bytesForMoves, Double(bytes) <= total { available[node] = Self.rounded(bytes) }
+            if let bytes = report.bytesForMoves, Double(bytes) <= totalDataBytes {
+                available[node] = Self.rounded(bytes)
+            }
         }
         guard !available.isEmpty else { return .unlimited }
         // The extra 10% covers the rounding, and the usual differences between partitions.

@@ -83,19 +83,21 @@ struct Admission {
 
     /// Why the heartbeat's sender may not be in this cluster, regardless of the age of its data directory; `nil` if it
     /// may.
-    /// - Parameter isInvited: see `Invitations.hasConfiguredInvitation`.
-    func rejectionReason(for heartbeat: Heartbeat, _ view: ClusterView, isInvited: Bool) -> String? {
+    /// - Parameter hasConfiguredInvitation: see `Invitations.hasConfiguredInvitation`.
+    func rejectionReason(for heartbeat: Heartbeat, _ view: ClusterView, hasConfiguredInvitation: Bool) -> String? {
         let name = heartbeat.name
         guard !name.isEmpty, name.utf8.count <= 255, !heartbeat.address.isEmpty else {
             return "A node needs a name of 1 to 255 bytes and an address."
         }
         // The stored settings may omit nodes of the cluster: after a recovery through a node that had joined with
         // `kv node --join`, they may list only that node. The next two conditions admit the omitted nodes.
-        let isEmbeddedMember = view.clusterMap?.system != nil && view.state.node(named: name)?.isRemoved == false
-        let wasConfigured: Bool = view.clusterMap?.droppedNode(named: name)?.launch?.isJoined == false
+        let isKnownToEmbeddedController =
+            view.clusterMap?.system != nil && view.state.node(named: name)?.isRemoved == false
+        let isDroppedConfiguredNode: Bool = view.clusterMap?.droppedNode(named: name)?.launch?.isJoined == false
         // `Invitations` checks the names of nodes with a ticket.
         guard
-            heartbeat.ticket != nil || isInvited || isEmbeddedMember || wasConfigured || view.settings.nodes.isEmpty
+            heartbeat.ticket != nil || hasConfiguredInvitation || isKnownToEmbeddedController || isDroppedConfiguredNode
+                || view.settings.nodes.isEmpty
                 || view.settings.nodes.contains(name)
         else {
             if view.clusterMap?.system != nil, view.state.node(named: name) != nil {
@@ -127,7 +129,7 @@ struct Admission {
     }
 
     /// Compares the heartbeat's sender with the node record of the same name, and decides how to treat the sender.
-    mutating func classify(_ heartbeat: Heartbeat, _ view: ClusterView, isInvited: Bool, now: Int)
+    mutating func classify(_ heartbeat: Heartbeat, _ view: ClusterView, hasConfiguredInvitation: Bool, now: Int)
         throws(ControllerError)
         -> Decision
     {
@@ -139,7 +141,7 @@ struct Admission {
         }
         guard let record = view.state.node(named: name) else { return .needsNewID("it is new") }
         // Nothing depends on a removed node's data, and the new ID makes the node move that data aside.
-        if record.isRemoved, isInvited { return .needsNewID("it was removed and is invited again") }
+        if record.isRemoved, hasConfiguredInvitation { return .needsNewID("it was removed and is invited again") }
         if record.isRemoved, record.incarnation == heartbeat.incarnation {
             return .rejected(Invitations.removalMessage(of: name))
         }
@@ -219,8 +221,9 @@ struct Admission {
         // Suspend the sender's peer links only if the process that is accepted under this name has sent a heartbeat.
         // Without such a heartbeat, the sender may have helped to elect this controller, over the very links that would
         // be suspended.
-        let isSuspect: Bool = (isOutdated || heartbeat.address != record.address) && view.heartbeats[record.id] != nil
-        return .postponed(isOutdated: isOutdated, suspendsLinks: isSuspect)
+        let suspendsLinks: Bool =
+            (isOutdated || heartbeat.address != record.address) && view.heartbeats[record.id] != nil
+        return .postponed(isOutdated: isOutdated, suspendsLinks: suspendsLinks)
     }
 
     /// Records a process whose data directory is not the member's latest.

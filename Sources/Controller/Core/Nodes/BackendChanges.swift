@@ -32,9 +32,10 @@ struct BackendChanges {
             throw ControllerError(.conflict, "\(Self.progressText(of: change, on: name)). Wait until it has finished.")
         }
         guard pendingRequestID(for: report, now: view.now) == nil else { return false }
-        let now = UInt64(max(0, wall))
+        let wallMilliseconds = UInt64(max(0, wall))
         requests[node.id] = Request(
-            id: report.backendChange?.id == now ? now + 1 : now, boot: report.boot,
+            id: report.backendChange?.id == wallMilliseconds ? wallMilliseconds + 1 : wallMilliseconds,
+            boot: report.boot,
             expiresAt: view.now + Self.requestLifetimeMilliseconds)
         return true
     }

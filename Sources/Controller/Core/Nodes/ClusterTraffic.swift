@@ -5,6 +5,7 @@ import KVProtocols
 struct ClusterTraffic {
     private var history: [NodeID: TrafficHistory] = [:]
 
+    /// - Parameter hasJustStarted: whether the node's traffic counters were zero a moment ago.
     mutating func record(_ heartbeat: Heartbeat, hasJustStarted: Bool, now: Int) {
         // Start from a baseline of zero. The heartbeat with a node's first traffic totals is often not recorded,
         // because it failed or only obtained the node's ID. Without the baseline, the requests up to the node's second

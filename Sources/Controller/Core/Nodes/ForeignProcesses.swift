@@ -48,6 +48,7 @@ struct ForeignProcesses {
         }
     }
 
+    /// One entry for each running copy, for the cluster's health report.
     var reasons: [Reason] {
         copies.sorted { $0.key < $1.key }.map { Reason(.nodeRejected, Self.copyMessage($0, $1.address), node: $0) }
     }

@@ -16,7 +16,7 @@ final class Gatekeeper {
         self.store = store
         self.monitor = monitor
         registry = NodeRegistry(store: store, monitor: monitor)
-        store.rejectCommits { [weak self] in self?.recoveryNeed?.error }
+        store.setCommitVeto { [weak self] in self?.recoveryNeed?.error }
     }
 
     private var recoveryNeed: RecoveryNeed? { recovery.need(monitor.view) }
@@ -46,14 +46,18 @@ final class Gatekeeper {
         if let map = store.clusterMap, map.hasDiverged(from: heartbeat) {
             return try reject(diverged: heartbeat, map, now: now)
         }
-        let isInvited: Bool = monitor.invitations.hasConfiguredInvitation(heartbeat)
-        if let reason = admission.rejectionReason(for: heartbeat, monitor.view, isInvited: isInvited) {
+        let hasConfiguredInvitation: Bool = monitor.invitations.hasConfiguredInvitation(heartbeat)
+        if let reason = admission.rejectionReason(
+            for: heartbeat, monitor.view, hasConfiguredInvitation: hasConfiguredInvitation)
+        {
             return reject(heartbeat, reason)
         }
         if let reason = monitor.invitations.rejectionReason(for: heartbeat) { return reject(heartbeat, reason) }
         bootstrap.recordContact(now: now)
-        switch try admission.classify(heartbeat, monitor.view, isInvited: isInvited, now: now) {
-        case .member: try welcome(heartbeat, now: now)
+        switch try admission.classify(
+            heartbeat, monitor.view, hasConfiguredInvitation: hasConfiguredInvitation, now: now)
+        {
+        case .member: try recordAcceptedHeartbeat(heartbeat, now: now)
         case .offerAccepted(let id): try registry.register(heartbeat, id: id, now: now)
         case .needsNewID(let reason): return try offerNewID(heartbeat, reason)
         case .rejected(let reason): return reject(heartbeat, reason)
@@ -79,7 +83,7 @@ final class Gatekeeper {
         return nil
     }
 
-    func requestBootstrap() -> BootstrapProgress { bootstrap.request(monitor.view, need: recoveryNeed) }
+    func requestBootstrap() -> BootstrapProgress { bootstrap.allowCreation(monitor.view, recoveryNeed: recoveryNeed) }
 
     func forget(_ name: String) { admission.forget(name) }
 
@@ -124,7 +128,7 @@ final class Gatekeeper {
             cluster: store.state.cluster, node: NodeID(0))
     }
 
-    private func welcome(_ heartbeat: Heartbeat, now: Int) throws(ControllerError) {
+    private func recordAcceptedHeartbeat(_ heartbeat: Heartbeat, now: Int) throws(ControllerError) {
         admission.withdrawOffer(to: heartbeat.name)
         try registry.recordHeartbeat(heartbeat, now: now)
     }
@@ -176,7 +180,7 @@ final class Gatekeeper {
             record.id == heartbeat.node,
             record.incarnation == heartbeat.incarnation
         {
-            try welcome(heartbeat, now: now)
+            try recordAcceptedHeartbeat(heartbeat, now: now)
         }
         return HeartbeatReply(verdict: .welcome, cluster: store.state.cluster, node: heartbeat.node)
     }

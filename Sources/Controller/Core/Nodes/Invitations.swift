@@ -49,7 +49,7 @@ struct Invitations {
         // The name of a node that a recovery has dropped may still be configured, or may now belong to the node that
         // replaced it. The dropped node must not be trusted because of that name.
         let isSeparatedByRecovery: Bool =
-            view.clusterMap.map { $0.hasDropped(heartbeat) || $0.containsNodeDropped(by: heartbeat) } ?? false
+            view.clusterMap.map { $0.hasDroppedSender(heartbeat) || $0.containsNodeDropped(by: heartbeat) } ?? false
         return min(standingByName(of: heartbeat), isSeparatedByRecovery ? .unknown : .member)
     }
 
@@ -65,7 +65,8 @@ struct Invitations {
     }
 
     /// Checks that the name is free and that the ticket, if any, is valid. Changes nothing.
-    func check(_ name: String, ticket: JoinTicket?, kind: InvitationKind = .new) throws(ControllerError) -> JoinDocument
+    func checkJoin(_ name: String, ticket: JoinTicket?, kind: InvitationKind = .new) throws(ControllerError)
+        -> JoinDocument
     {
         guard !store.isReadOnly else {
             throw ControllerError(.unavailable, "Nodes cannot join while changes are paused. See kv status")
@@ -94,7 +95,7 @@ struct Invitations {
     func invite(_ name: String, id: UInt64, ttlSeconds: Int, kind: InvitationKind) throws(ControllerError)
         -> JoinDocument
     {
-        var document = try check(name, ticket: nil, kind: kind)
+        var document = try checkJoin(name, ticket: nil, kind: kind)
         let active = invitations.filter { $0.name != name && $0.expires > wallMilliseconds }
         let inactive = invitations.filter { $0.name != name && $0.expires <= wallMilliseconds }.suffix(
             Self.maximumInactiveCount)
@@ -213,11 +214,11 @@ struct Invitations {
                 + (view.joinedByInvitation(record.info)
                     ? ". To replace that node, run kv invite \(name) --replace" : "")
         }
-        let wasJoined: Bool = view.clusterMap?.droppedNode(named: name).map(view.joinedByInvitation) ?? false
+        let isDroppedJoinedNode: Bool = view.clusterMap?.droppedNode(named: name).map(view.joinedByInvitation) ?? false
         if kind == .replacing, view.clusterMap?.droppedNode(named: name) == nil {
             return "The cluster has no joined node named \(name). Check the name, or invite it without --replace"
         }
-        if view.settings.nodes.contains(name), kind != .configured, !wasJoined {
+        if view.settings.nodes.contains(name), kind != .configured, !isDroppedJoinedNode {
             return "The name \(name) is taken by a node in the configuration file. Choose another name"
         }
         guard view.state.nodes.count(where: { !isDisposable($0) }) >= ControllerSettings.maximumNodes else {

@@ -10,7 +10,7 @@ struct NodeAlerts {
     mutating func logQuarantines(_ heartbeat: Heartbeat, now: Int, events: EventRecorder) {
         guard let total = heartbeat.corruption?.quarantines,
             let count = quarantineTallies[heartbeat.node, default: QuarantineTally()]
-                .takeUnlogged(count: total, boot: heartbeat.boot, now: now)
+                .takeUnlogged(total: total, boot: heartbeat.boot, now: now)
         else { return }
         events.log(
             .alarmRaised, .error,

@@ -8,14 +8,14 @@ struct QuarantineTally {
     private var loggedCount: UInt64 = 0
     private var nextEventAt = Int.min
 
-    /// Marks the quarantines since the last event as logged, if the next event is due. `count` is the node's total
+    /// Marks the quarantines since the last event as logged, if the next event is due. `total` is the node's total
     /// number of quarantines since it started.
     /// - Returns: the number of quarantines to log now; `nil` if there are no new ones, or if the last event was too
     ///   recent.
-    mutating func takeUnlogged(count: UInt64, boot: UInt64, now: Int) -> UInt64? {
+    mutating func takeUnlogged(total: UInt64, boot: UInt64, now: Int) -> UInt64? {
         if boot != self.boot { (self.boot, loggedCount) = (boot, 0) }
-        guard count > loggedCount, now >= nextEventAt else { return nil }
-        defer { (loggedCount, nextEventAt) = (count, now + Self.intervalMilliseconds) }
-        return count - loggedCount
+        guard total > loggedCount, now >= nextEventAt else { return nil }
+        defer { (loggedCount, nextEventAt) = (total, now + Self.intervalMilliseconds) }
+        return total - loggedCount
     }
 }

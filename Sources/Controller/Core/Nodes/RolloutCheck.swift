@@ -22,16 +22,16 @@ struct RolloutCheck {
     /// The rollout status for the heartbeat's reply. `nil` unless the node has requested the status, or is being
     /// removed. A node that is being removed must stop accepting clients, because the controller is about to reject
     /// that node.
-    static func status(for heartbeat: Heartbeat, _ view: ClusterView) -> Rollout.Status? {
+    static func status(for heartbeat: Heartbeat, _ view: ClusterView) -> RolloutQuery.Status? {
         if view.state.node(named: heartbeat.name)?.isRemoving == true {
-            return Rollout.Status(obstacle: "this node is being removed")
+            return RolloutQuery.Status(obstacle: "this node is being removed")
         }
         return heartbeat.rollout.map {
-            Rollout.Status(obstacle: RolloutCheck(view, node: heartbeat.node, next: $0.next).obstacle())
+            RolloutQuery.Status(obstacle: RolloutCheck(view, node: heartbeat.node, next: $0.next).obstacle())
         }
     }
 
-    private init(_ view: ClusterView, node: NodeID, next name: String?) {
+    private init(_ view: ClusterView, node: NodeID, next nextNodeName: String?) {
         self.view = view
         self.node = node
         targetReplicaCount = min(view.clusterMap?.policy.replicas ?? 0, PolicyStatus(view: view).replicaCapacity)
@@ -41,13 +41,15 @@ struct RolloutCheck {
                 return view.detector.status(of: id)?.condition == .up && !view.isUnresponsive(id)
             })
         self.workingNodes = workingNodes
-        // With `Rollout.anyNode`, every other node may be stopped next. If every node waited for all the others, none
-        // would be ready while one is missing. A node therefore waits only if another node is already ready, which
+        // With `RolloutQuery.anyNode`, every other node may be stopped next. If every node waited for all the others,
+        // none would be ready while one is missing. A node therefore waits only if another node is already ready, which
         // shows in a heartbeat without a `rollout` query.
         let mayStopAnyNode: Bool =
-            name == Rollout.anyNode && workingNodes.contains { $0 != node && view.heartbeats[$0]?.rollout == nil }
+            nextNodeName == RolloutQuery.anyNode
+            && workingNodes.contains { $0 != node && view.heartbeats[$0]?.rollout == nil }
         candidates = view.state.members.reduce(into: [:]) { candidates, member in
-            guard member.name == name || mayStopAnyNode && member.id != node, view.detector.isLive(member.id) else {
+            guard member.name == nextNodeName || mayStopAnyNode && member.id != node, view.detector.isLive(member.id)
+            else {
                 return
             }
             candidates[member.id] = member.name

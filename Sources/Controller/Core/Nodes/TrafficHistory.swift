@@ -98,10 +98,10 @@ struct TrafficHistory {
         let total = counts.reduce(0, +)
         guard total > 0 else { return .nan }
         var cumulativeCount: UInt64 = 0
-        for (step, count) in counts.enumerated() {
+        for (latencyBucket, count) in counts.enumerated() {
             cumulativeCount += count
             guard cumulativeCount * 100 < total * 99 else {
-                return Float(Traffic.stepMilliseconds[min(step, Traffic.stepMilliseconds.count - 1)])
+                return Float(Traffic.stepMilliseconds[min(latencyBucket, Traffic.stepMilliseconds.count - 1)])
             }
         }
         return .nan

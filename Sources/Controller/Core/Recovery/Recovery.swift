@@ -80,7 +80,8 @@ struct Recovery {
         if let fence = heartbeat.holdings?.fence, fence > controllerEpoch, currentRound == nil {
             conflict = .interrupted(nodes: [heartbeat.name])
         } else if heartbeat.mapEpoch > controllerEpoch {
-            conflict = .outdatedDirectory(node: heartbeat.name, theirs: heartbeat.mapEpoch, ours: controllerEpoch)
+            conflict = .outdatedDirectory(
+                node: heartbeat.name, nodeEpoch: heartbeat.mapEpoch, controllerEpoch: controllerEpoch)
         } else if let map = view.clusterMap, let nodeChecksum = heartbeat.mapChecksum {
             if publishedChecksums.last?.epoch != map.epoch {
                 publishedChecksums.append((map.epoch, map.checksum))
@@ -241,19 +242,20 @@ struct Recovery {
     private func clusterToRecover(_ request: RecoveryRequest, _ view: ClusterView) throws(ControllerError) -> UInt64 {
         guard case .unknownCluster? = need(view) else { return view.state.cluster }
         let notExcluded: Set<String> = foreignNodes.subtracting(request.excluded)
-        let voters: Set<String> = notExcluded.isEmpty ? foreignNodes : notExcluded
-        let trustedVoters: Set<String> = voters.filter {
+        let foreignNames: Set<String> = notExcluded.isEmpty ? foreignNodes : notExcluded
+        let trustedForeignNames: Set<String> = foreignNames.filter {
             request.included.contains($0) || lastHeartbeats[$0]?.standing.permits(.reportState) == true
         }
-        let votes = Dictionary(grouping: trustedVoters.isEmpty ? voters : trustedVoters) {
+        let namesByCluster = Dictionary(grouping: trustedForeignNames.isEmpty ? foreignNames : trustedForeignNames) {
             lastHeartbeats[$0]?.heartbeat.cluster ?? 0
         }
-        guard let mostVoted = votes.max(by: { ($0.value.count, $0.key) < ($1.value.count, $1.key) }), mostVoted.key != 0
+        guard let largestCluster = namesByCluster.max(by: { ($0.value.count, $0.key) < ($1.value.count, $1.key) }),
+            largestCluster.key != 0
         else {
             throw ControllerError(
                 .notReady, "Cannot recover: no node with data has sent a heartbeat yet. Start one that has its data.")
         }
-        return mostVoted.key
+        return largestCluster.key
     }
 
     private func validateResponders(_ round: RecoveryRound, _ vetting: Vetting, _ view: ClusterView)

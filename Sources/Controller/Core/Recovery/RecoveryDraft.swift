@@ -5,11 +5,13 @@ import KVProtocols
 struct RecoveryDraft {
     var document: RecoveryDocument
     var map: ClusterMap
-    var records: [NodeRecord]
+    var nodeRecords: [NodeRecord]
     /// The heartbeats of the nodes that are still running, but have left the cluster. `install` records them as
     /// removed.
     var departedNodes: [Heartbeat]
+    /// The nodes that did not respond, and that the recovery drops from the map.
     var formerNodes: [FormerNode]
+    /// The policy that an operator set with `kv policy`; `nil` if the configuration file's policy applies.
     var policy: ReplicationPolicy?
     /// The highest epoch or ballot counter that a trusted node has reported or that a map contains.
     var highestCounter: UInt64
@@ -65,9 +67,9 @@ struct RecoveryDraft {
         // invitation.
         let removed: [NodeRecord] = store.state.nodes.filter { old in
             old.isRemoved && store.state.cluster == map.cluster
-                && !records.contains { $0.name == old.name || $0.id == old.id }
+                && !nodeRecords.contains { $0.name == old.name || $0.id == old.id }
         }
-        next.nodes = records + removed
+        next.nodes = nodeRecords + removed
         // Withdraw all invitations, because the stored state may be outdated, and list an invitation as valid although
         // it was withdrawn.
         next.invitations = store.state.invitations?.filter { next.node(named: $0.name) == nil }.map(\.withdrawn)
@@ -89,7 +91,7 @@ struct RecoveryDraft {
             next.nodes.append(record)
             next.nextNode += 1
         }
-        try store.replace(next, map: map)
+        try store.installRecovery(next, map: map)
         let responders: Int = document.nodes.count { [.responded, .restoredFromCopy].contains($0.state) }
         let advice = PlanAdvice(document, RecoveryRequest())
         let restore: [String] = (advice.restoreStep?.commands ?? []).map { "to restore the lost partitions: \($0.run)" }

@@ -19,7 +19,7 @@ struct RecoveryDrafter {
         let restoredFromCopy = Set(
             responses.filter { response in
                 response.isRolledBack || request.restored.contains(response.heartbeat.name)
-                    || maps.contains { Self.hasNewerState($0, than: response.heartbeat) }
+                    || maps.contains { Self.showsOutdatedDirectory($0, of: response.heartbeat) }
             }.map(\.heartbeat.node))
         let plan = RecoveryPlan(
             epoch: epoch, maps: maps,
@@ -70,12 +70,12 @@ struct RecoveryDrafter {
                 incomplete: Set(plan.incompletePartitions + vetting.undecidedOutsiders.flatMap(\.claimedPartitions))
                     .sorted(),
                 nodesToStop: nodesToStop.map { name(of: $0, in: maps) }),
-            map: map, records: records, departedNodes: vetting.outsiders.filter(\.hasLeft).map(\.heartbeat),
+            map: map, nodeRecords: records, departedNodes: vetting.outsiders.filter(\.hasLeft).map(\.heartbeat),
             formerNodes: formerNodes.map { FormerNode(id: $0.id, name: $0.name) },
             policy: (cluster == view.state.cluster ? view.state.policy : nil) ?? inferredPolicy(in: newest),
             highestCounter: responses.map(\.holdings.highest).reduce(maps.map(\.epoch).max() ?? 0, max),
             highestNodeID: nodeIDs.map(\.rawValue).reduce(view.state.nextNode, max))
-        Self.describe(plan, of: responses, newest, in: &draft.document)
+        Self.addPlanDetails(plan, of: responses, newest, in: &draft.document)
         return draft
     }
 
@@ -90,14 +90,14 @@ struct RecoveryDrafter {
             weight: heartbeat.weight ?? PlacementNode.defaultWeight
         ).withZoneIsolation(view.settings.isolatesZones && map.level >= ClusterLevel.zoneIsolation)
         var reportingNode = RecoveryPlan.ReportingNode(node: node, isRestored: isRestored, holdings: response.holdings)
-        reportingNode.wasDroppedByRecovery = Self.isLeftBehind(heartbeat, map)
+        reportingNode.wasDroppedByRecovery = Self.wasDroppedByRecovery(heartbeat, map)
         return reportingNode
     }
 
     /// Whether the node reports that an earlier recovery has dropped it, and the report is credible. It is credible if
     /// the map lists both the node and the node's witness, if any (the member that told it about the recovery). A node
     /// that the map does not list has outdated information.
-    private static func isLeftBehind(_ heartbeat: Heartbeat, _ map: ClusterMap) -> Bool {
+    private static func wasDroppedByRecovery(_ heartbeat: Heartbeat, _ map: ClusterMap) -> Bool {
         guard let evidence = heartbeat.leftBehind, map.node(heartbeat.node) != nil else { return false }
         return evidence.witness.map { map.node($0) != nil } ?? true
     }
@@ -108,11 +108,12 @@ struct RecoveryDrafter {
         return all.isEmpty ? nil : all.suffix(ClusterMap.maximumDropped)
     }
 
-    private static func describe(
+    private static func addPlanDetails(
         _ plan: RecoveryPlan, of responses: [RecoveryRound.Response], _ map: ClusterMap,
         in document: inout RecoveryDocument
     ) {
-        let leftBehind: [String] = responses.map(\.heartbeat).filter { isLeftBehind($0, map) }.map(\.name).sorted()
+        let leftBehind: [String] = responses.map(\.heartbeat).filter { wasDroppedByRecovery($0, map) }.map(\.name)
+            .sorted()
         document.leftBehind = leftBehind.isEmpty ? nil : leftBehind
         document.withoutQuorum = plan.partitionsWithoutQuorum.isEmpty ? nil : plan.partitionsWithoutQuorum
         document.lost = plan.lostPartitions.isEmpty ? nil : plan.lostPartitions
@@ -191,7 +192,7 @@ struct RecoveryDrafter {
 
     /// Whether the map shows that the node's data directory is outdated: the map has a different incarnation or a
     /// higher boot counter than the heartbeat.
-    private static func hasNewerState(_ map: ClusterMap, than heartbeat: Heartbeat) -> Bool {
+    private static func showsOutdatedDirectory(_ map: ClusterMap, of heartbeat: Heartbeat) -> Bool {
         guard let record = map.node(heartbeat.node) else { return false }
         return record.incarnation != heartbeat.incarnation || record.boot > heartbeat.boot
     }

@@ -4,7 +4,7 @@ enum RecoveryNeed: Hashable, Sendable {
     /// another cluster.
     case unknownCluster(nodes: [String])
     /// A node has a newer map than the controller's data directory.
-    case outdatedDirectory(node: String, theirs: UInt64, ours: UInt64)
+    case outdatedDirectory(node: String, nodeEpoch: UInt64, controllerEpoch: UInt64)
     /// A node and the controller have different maps for the same epoch.
     case conflictingMap(node: String, epoch: UInt64)
     /// A recovery was started but not completed, and these nodes now reject all maps from before that recovery.

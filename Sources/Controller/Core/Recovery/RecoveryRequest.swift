@@ -2,8 +2,9 @@
 public struct RecoveryRequest: Hashable, Sendable {
     /// Whether to continue although the newest writes of some partitions may be missing.
     public var acceptsLoss: Bool
-    /// The names of nodes whose data directories were restored from copies. The recovery detects such a node by itself
-    /// only if another node remembers the directory's newer state; otherwise the operator must name it here.
+    /// The names of nodes whose data directories were restored from copies. The recovery detects such a node
+    /// automatically only if another node remembers the directory's newer state; otherwise the operator must name it
+    /// here.
     public var restored: [String]
     /// Whether this is a dry run, which only reports the plan.
     public var isDryRun: Bool

@@ -70,6 +70,7 @@ struct Vetting {
             }
     }
 
+    /// The reported map with the lowest epoch above `epoch`.
     private static func map(after epoch: UInt64, in responses: [String: RecoveryRound.Response]) -> ClusterMap? {
         responses.sorted { $0.key < $1.key }.compactMap(\.value.holdings.map).filter { $0.epoch > epoch }.min {
             $0.epoch < $1.epoch
@@ -97,7 +98,7 @@ struct Vetting {
             reported?.filter { map == nil || allPartitions.contains($0) } ?? Array(allPartitions)
         // If a recovery has dropped the node, the loss of its data was already accepted. The operator must decide again
         // only if the node has diverged, that is, may have accepted writes since.
-        let isDropped: Bool = map?.hasDropped(heartbeat) == true
+        let isDropped: Bool = map?.hasDroppedSender(heartbeat) == true
         let isBarred: Bool =
             sender.standing == .barred && !isListed || isDropped && map?.hasDiverged(from: heartbeat) == false
         return Outsider(

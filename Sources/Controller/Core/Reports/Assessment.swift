@@ -36,11 +36,11 @@ struct Assessment {
         )
         let targetReplicaCount: Int = min(
             view.clusterMap?.policy.replicas ?? 0, PolicyStatus(view: view).replicaCapacity)
-        let isMoving: Bool =
+        let areMovesInProgress: Bool =
             memberships.contains(where: \.isJoint)
             || view.now < history.lastMapChange.since + HealthHistory.maximumMovePauseMilliseconds
         let observedFailures = ObservedFailures(view, history, health)
-        let partitionsWithSilentLeader: Set<PartitionID> = Set(
+        let ledByNodeWithoutHeartbeat: Set<PartitionID> = Set(
             view.heartbeats.filter { view.detector.isLive($0.key) }.values.flatMap { $0.following ?? [] })
         self.health = health
         self.observedFailures = observedFailures
@@ -51,7 +51,7 @@ struct Assessment {
             let hasTooFewMembers: Bool = membership.members.count < targetReplicaCount
             let state: PartitionsDocument.State =
                 if leaders[index] == nil, partition.hasQuorum,
-                    partitionsWithSilentLeader.contains(PartitionID(UInt16(index)))
+                    ledByNodeWithoutHeartbeat.contains(PartitionID(UInt16(index)))
                 {
                     .underReplicated
                 } else if leaders[index] == nil {
@@ -73,9 +73,9 @@ struct Assessment {
                 health: partition, leader: leaders[index], state: state,
                 redundancy: RedundancyDocument(copies: partition.completeReplicaCount, tolerance),
                 hasLostLeader: state == .leaderless && hadLeader,
-                hasLostReplica: replicaState == .incomplete || hasTooFewMembers && !isMoving,
+                hasLostReplica: replicaState == .incomplete || hasTooFewMembers && !areMovesInProgress,
                 isStarting: state == .leaderless && !hadLeader || replicaState == .unknown,
-                isGrowing: replicaState != .incomplete && hasTooFewMembers && isMoving,
+                isGrowing: replicaState != .incomplete && hasTooFewMembers && areMovesInProgress,
                 isReadable: partition.servesReads && state != .leaderless
                     && !observedFailures.failingReadPartitions.contains(index),
                 isWritable: partition.servesWrites && state != .leaderless

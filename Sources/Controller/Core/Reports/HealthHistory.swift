@@ -38,11 +38,11 @@ struct HealthHistory {
         replicaGaps.step(health, isMoving: { view.clusterMap?.partitions[$0].isJoint == true }, now: now)
         for index in health.indices where !health[index].servesWrites { lastOutageAt[index] = now }
         if let epoch = view.clusterMap?.epoch, epoch != lastMapChange.epoch { lastMapChange = (epoch, now) }
-        if let current = view.clusterMap { system = (current.system, epoch(ofSystemIn: current)) }
+        if let current = view.clusterMap { system = (current.system, systemChangeEpoch(in: current)) }
     }
 
     /// The map epoch that a node must have reached to have the current membership of the system partition.
-    func epoch(ofSystemIn current: ClusterMap) -> UInt64 {
+    func systemChangeEpoch(in current: ClusterMap) -> UInt64 {
         current.system == system.membership ? system.mapEpoch : current.epoch
     }
 }

@@ -7,16 +7,17 @@ struct HealthReport {
     let view: ClusterView
     /// The current time, in milliseconds since 1970.
     let wallMilliseconds: Int
-    let changes: PlannedChanges
+    let plannedChanges: PlannedChanges
     let assessment: Assessment
     let admission: Admission
     let bootstrap: Bootstrap
     let foreignProcesses: ForeignProcesses
     let recovery: Recovery
-    let alarm: LossAlarm
-    let shortage: SpaceShortage
+    let massFailureAlarm: MassFailureAlarm
+    let spaceShortage: SpaceShortage
     let clockMonitor: ClockMonitor
     let hostProblems: HostProblems
+    /// Why the controller cannot save its state; `nil` if it can.
     let storageFailure: String?
     let otherNotes: [String]
 
@@ -28,7 +29,7 @@ struct HealthReport {
         let reasons = reasons(nodes, unavailable: unavailable)
         let verdict: HealthDocument.Verdict =
             if recovery.need(view) != nil && view.settings.mode != .standby || unavailable > 0
-                || !view.droppedMembers.isEmpty
+                || !view.droppedNodes.isEmpty
             {
                 .failed
             } else if view.clusterMap == nil {
@@ -36,14 +37,15 @@ struct HealthReport {
             } else if !reasons.isEmpty {
                 .degraded
             } else {
-                changes.isStarting(assessment) ? .starting : .ok
+                plannedChanges.isStarting(assessment) ? .starting : .ok
             }
         var health = HealthDocument(
             verdict: verdict, reasons: reasons.map(\.message), notes: notes(),
             cluster: view.state.name,
             mapEpoch: view.clusterMap?.epoch ?? 0,
             nodes: HealthDocument.Nodes(up: live, down: nodes.count - live, total: nodes.count),
-            partitions: partitions, alarm: alarm.isRaised ? alarm.failedNodes.map(view.name) : nil,
+            partitions: partitions,
+            alarm: massFailureAlarm.isRaised ? massFailureAlarm.failedNodes.map(view.name) : nil,
             storable: storageFailure == nil, recoveryNeeded: reasons.contains { $0.code == .recoveryNeeded })
         health.reasonCodes = reasons.map(\.code)
         health.reasonNodes = reasons.map(\.node)
@@ -53,13 +55,13 @@ struct HealthReport {
             divergedNodes: foreignProcesses.divergedNames(view)
         ).steps()
         health.advice = steps.isEmpty ? nil : steps
-        health.waitingForSpace = ShortageDocument(shortage, view)
+        health.waitingForSpace = ShortageDocument(spaceShortage, view)
         health.conditions = conditionDocuments()
-        if SystemReport(view: view).isMoving(changes.healthHistory) { health.controllerMoving = true }
+        if SystemReport(view: view).isMoving(plannedChanges.healthHistory) { health.controllerMoving = true }
         health.controllerNodes = view.clusterMap?.system?.members.compactMap { view.clusterMap?.node($0)?.name }
             .sorted()
         health.clusterID = view.clusterMap.map { String($0.cluster) }
-        health.policy = view.clusterMap.map { PolicyStatus(view: view).document(of: $0, alarm: alarm) }
+        health.policy = view.clusterMap.map { PolicyStatus(view: view).document(of: $0, alarm: massFailureAlarm) }
         (health.unavailable, health.redundancy) = (assessment.unavailable, assessment.redundancy)
         return health
     }
@@ -69,7 +71,7 @@ struct HealthReport {
     }
 
     private var failureReport: FailureReport {
-        FailureReport(view: view, assessment: assessment, isRereplicationPaused: alarm.isRaised)
+        FailureReport(view: view, assessment: assessment, isRereplicationPaused: massFailureAlarm.isRaised)
     }
 
     private func reasons(_ nodes: [NodeDocument], unavailable: Int) -> [Reason] {
@@ -88,10 +90,10 @@ struct HealthReport {
         }
         if let outage = failureReport.outage() { reasons.append(outage) }
         if let failing = assessment.observedFailures.reason(view) { reasons.append(failing) }
-        if alarm.isRaised {
+        if massFailureAlarm.isRaised {
             // Only an active controller can accept an acknowledgement.
             let message =
-                "\(alarm.failedNodes.map(view.name).joined(separator: ", ")) failed together. Re-replication is paused"
+                "\(massFailureAlarm.failedNodes.map(view.name).joined(separator: ", ")) failed together. Re-replication is paused"
                 + (view.settings.mode == .standby ? "" : " until they return or you acknowledge the alarm (kv alarm)")
             reasons.append(Reason(.massFailure, message))
         }
@@ -106,7 +108,7 @@ struct HealthReport {
             let both: Int = assessment.partitions.count { $0.hasLostReplica && $0.state == .leaderless }
             reasons.append(Reason(.underReplicated, message + (both == 0 ? "" : ", including \(both) leaderless")))
         }
-        if let shortageDocument = ShortageDocument(shortage, view) {
+        if let shortageDocument = ShortageDocument(spaceShortage, view) {
             reasons.append(Reason(.waitingForSpace, shortageDocument.message("must wait")))
         }
         reasons += (linkReasons() + unstableLinkReasons()).map { Reason(.linkDown, $0) }
@@ -114,8 +116,8 @@ struct HealthReport {
     }
 
     private func problem(of node: NodeDocument) -> Reason? {
-        if changes.isLeaving(NodeID(node.id)) { return nil }
-        if node.state == .waiting, changes.isBeingAdded(node.name) { return nil }
+        if plannedChanges.isLeaving(NodeID(node.id)) { return nil }
+        if node.state == .waiting, plannedChanges.isBeingAdded(node.name) { return nil }
         let codes: [NodeDocument.State: ReasonCode] = [
             .failed: .nodeFailed, .down: .nodeDown, .degraded: .nodeDegraded, .waiting: .nodeWaiting,
         ]
@@ -185,9 +187,9 @@ struct HealthReport {
     private func notes() -> [String] {
         [
             StandbyReport(view)?.notes ?? [], splitReport.notes(), failureReport.notes(),
-            changes.changeNotes(assessment),
+            plannedChanges.changeNotes(assessment),
             UpgradeStatus(view: view).notes(),
-            PolicyStatus(view: view).notes(alarm: alarm),
+            PolicyStatus(view: view).notes(alarm: massFailureAlarm),
             SystemReport(view: view).notes(), BackendChanges.notes(view), foreignProcesses.notes,
             ZoneReport(view: view).notes(assessment),
             clusterNameNotes(), oldDataNotes(), certificateNotes(), hostNotes(), otherNotes,

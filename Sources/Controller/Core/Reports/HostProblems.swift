@@ -19,7 +19,7 @@ struct HostProblems {
 
     /// Records whether the node that runs the controller is reachable on its control port.
     /// - Parameter peers: the nodes that cannot reach the control port; empty while it is reachable.
-    mutating func record(unreachable node: NodeInfo, from peers: [String], events: EventRecorder) {
+    mutating func record(controlPortOf node: NodeInfo, unreachableFrom peers: [String], events: EventRecorder) {
         guard !peers.isEmpty else { return portProblem = nil }
         let problem =
             "Heartbeats from \(peers.joined(separator: ", ")) do not reach the control port of \(node.name) at "

@@ -11,8 +11,8 @@ struct NodesReport {
     /// All members, and the configured nodes that have not joined yet, sorted by state (problems first) and then by
     /// name. O(partitions).
     func nodes() -> NodesDocument {
-        let leading = leaderCounts()
-        var documents = view.state.members.map { document(for: $0, leading: leading) }
+        let leaderCountByNode = leaderCounts()
+        var documents = view.state.members.map { document(for: $0, leaderCountByNode: leaderCountByNode) }
         for name in view.settings.nodes where !documents.contains(where: { $0.name == name }) {
             // A removed node is listed, as a problem, only while its process still sends heartbeats.
             let isRunning = rejections.wasRejected(name, after: view.now - view.settings.failAfterMilliseconds)
@@ -36,7 +36,7 @@ struct NodesReport {
             response.partitions = []
             return response
         }
-        var response = document(for: record, leading: leaderCounts())
+        var response = document(for: record, leaderCountByNode: leaderCounts())
         response.partitions =
             view.clusterMap?.partitions.enumerated().filter { $0.element.contains(record.id) }.map(\.offset) ?? []
         return response
@@ -66,7 +66,7 @@ struct NodesReport {
         }
     }
 
-    private func document(for record: NodeRecord, leading: [NodeID: Int]) -> NodeDocument {
+    private func document(for record: NodeRecord, leaderCountByNode: [NodeID: Int]) -> NodeDocument {
         let heartbeat = view.heartbeats[record.id]
         let status = view.detector.status(of: record.id)
         let replicas = view.clusterMap?.partitions.count { $0.contains(record.id) } ?? 0
@@ -114,7 +114,7 @@ struct NodesReport {
         if record.isRemoving { response.removing = true }
         response.id = record.id.rawValue
         (response.address, response.peerAddress, response.zone) = (record.address, record.peerAddress, record.zone)
-        (response.replicas, response.leading) = (replicas, leading[record.id] ?? 0)
+        (response.replicas, response.leading) = (replicas, leaderCountByNode[record.id] ?? 0)
         (response.incarnation, response.boot) = (String(record.incarnation, radix: 16), record.boot)
         if let heartbeat {
             (response.backend, response.version) = (heartbeat.backend, heartbeat.version)

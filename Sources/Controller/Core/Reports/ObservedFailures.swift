@@ -38,7 +38,7 @@ struct ObservedFailures {
             $0.requests.cause == .application
                 ? !slowCommitPartitions.isDisjoint(with: $0.requests.partitions) : $0.requests.cause != .slowCommit
         }
-        for period in Self.periods(of: failures) {
+        for period in Self.continuousPeriods(of: failures) {
             guard let first = period.first?.firstAt,
                 period.contains(where: { $0.lastAt - first >= Self.minimumDurationMilliseconds })
             else { continue }
@@ -85,7 +85,7 @@ struct ObservedFailures {
     }
 
     /// Groups the series that follow each other closely, because a client may send each request to a different node.
-    private static func periods(of all: [Series]) -> [[Series]] {
+    private static func continuousPeriods(of all: [Series]) -> [[Series]] {
         var periods: [[Series]] = []
         var end: Int = .min
         for series in all.sorted(by: { $0.firstAt < $1.firstAt }) {

@@ -15,7 +15,8 @@ package enum PolicyForecast {
             ).withZoneIsolation(isolatesZones)
         }
         let sets: [[NodeID]] = Assignment.initial(nodes: placed, partitions: partitions, replicas: policy.replicas)
-        return redundancy(of: policy, sets: sets.map { Membership(initial: $0, quorum: policy.quorum) }, nodes: placed)
+        return redundancy(
+            of: policy, memberships: sets.map { Membership(initial: $0, quorum: policy.quorum) }, nodes: placed)
     }
 
     /// Predicts the effect of a policy change in a running cluster. Sizes are estimates: the size of the nodes' files
@@ -24,7 +25,7 @@ package enum PolicyForecast {
         -> PolicyPlanDocument
     {
         let map: ClusterMap = try view.currentMap()
-        let nodes: [PlacementNode] = view.orderedMembers.map {
+        let nodes: [PlacementNode] = view.orderedNodes.map {
             PlacementNode(
                 id: $0.id, zone: $0.zone, keepsReplicas: !$0.isDraining, acceptsReplicas: !$0.isDraining,
                 weight: $0.weight ?? PlacementNode.defaultWeight
@@ -32,12 +33,12 @@ package enum PolicyForecast {
         }
         let (sets, shortage): ([[NodeID]], SpaceShortage) = Assignment.repaired(
             map.partitions.map(\.members), nodes: nodes, replicas: policy.replicas,
-            space: space.afterMoves(in: map.partitions))
+            space: space.afterMovesInProgress(in: map.partitions))
         let planned: [Membership] = map.partitions.enumerated().map { index, old in
             let keepsQuorumSizes: Bool = shortage.mustKeepQuorumSizes(of: index, old, policy: policy)
             return Membership(initial: sets[index], quorum: keepsQuorumSizes ? old.quorum : policy.quorum)
         }
-        guard let redundancy = redundancy(of: policy, sets: planned, nodes: nodes) else {
+        guard let redundancy = redundancy(of: policy, memberships: planned, nodes: nodes) else {
             throw ControllerError(.notReady, "The cluster has no partitions yet.")
         }
         var plan = PolicyPlanDocument(redundancy: redundancy)
@@ -54,14 +55,14 @@ package enum PolicyForecast {
         return plan
     }
 
-    private static func redundancy(of policy: ReplicationPolicy, sets: [Membership], nodes: [PlacementNode])
+    private static func redundancy(of policy: ReplicationPolicy, memberships: [Membership], nodes: [PlacementNode])
         -> RedundancyDocument?
     {
         let health = ClusterHealth(
-            partitions: sets, policy: policy,
+            partitions: memberships, policy: policy,
             nodes: Dictionary(nodes.map { ($0.id, ClusterHealth.Node(zone: $0.zone)) }) { first, _ in first })
         return RedundancyDocument(
-            weakestOf: sets.indices.map {
+            weakestOf: memberships.indices.map {
                 RedundancyDocument(copies: health.partition($0).completeReplicaCount, health.tolerance($0))
             })
     }

@@ -13,15 +13,15 @@ struct PolicyStatus {
     /// when a disk fails.
     var desiredPolicy: ReplicationPolicy {
         if let operatorPolicy = view.state.policy { return operatorPolicy }
-        guard let map = view.clusterMap, isFileWeaker(than: map.policy) else { return view.settings.policy }
+        guard let map = view.clusterMap, isConfiguredPolicyWeaker(than: map.policy) else { return view.settings.policy }
         return map.policy
     }
 
-    private func isFileWeaker(than policy: ReplicationPolicy) -> Bool {
+    private func isConfiguredPolicyWeaker(than policy: ReplicationPolicy) -> Bool {
         view.settings.policy.replicas < policy.replicas || view.settings.policy.write < policy.write
     }
 
-    func document(of map: ClusterMap, alarm: LossAlarm) -> PolicyDocument {
+    func document(of map: ClusterMap, alarm: MassFailureAlarm) -> PolicyDocument {
         let policy: ReplicationPolicy = map.level >= ClusterLevel.quorums ? desiredPolicy : map.policy
         let replicaCapacity: Int = replicaCapacity
         // A standby (which reports the status while no controller is active) has no record of the last `kv policy`
@@ -73,7 +73,7 @@ struct PolicyStatus {
 
     /// A note on why some partitions do not have the map's policy yet; `nil` if all partitions have the policy's
     /// replica count and quorum sizes.
-    private func pendingChangeNote(in map: ClusterMap, alarm: LossAlarm) -> String? {
+    private func pendingChangeNote(in map: ClusterMap, alarm: MassFailureAlarm) -> String? {
         let replicas = min(map.policy.replicas, replicaCapacity)
         let pending = map.partitions.enumerated().filter { _, partition in
             // The previous member set stays in effect until the move ends.
@@ -111,7 +111,7 @@ struct PolicyStatus {
     }
 
     /// Notes about a replication factor that cannot be met, and about configuration files with a different policy.
-    func notes(alarm: LossAlarm) -> [String] {
+    func notes(alarm: MassFailureAlarm) -> [String] {
         guard let map = view.clusterMap else { return [] }
         let prefix: String =
             view.isolatesZones && replicaCapacity < map.policy.replicas

@@ -4,11 +4,11 @@ import Logging
 /// the file and restarted the process. There is one warning for the controller's file and one for the nodes' files.
 /// Each is logged once, and again only if its cause goes away and returns.
 struct PolicyWarnings {
-    private var wasLogged: (own: Bool, nodes: Bool) = (false, false)
+    private var wasLogged: (controller: Bool, nodes: Bool) = (false, false)
 
     mutating func log(_ status: PolicyStatus, to logger: Logger) {
         let (controllerNote, nodesNote): (String?, String?) = (status.unappliedNote, status.unappliedOnNodesNote)
-        for case let text? in [wasLogged.own ? nil : controllerNote, wasLogged.nodes ? nil : nodesNote] {
+        for case let text? in [wasLogged.controller ? nil : controllerNote, wasLogged.nodes ? nil : nodesNote] {
             logger.warning("replication policy not applied", metadata: ["reason": "\(text)"])
         }
         wasLogged = (controllerNote != nil, nodesNote != nil)

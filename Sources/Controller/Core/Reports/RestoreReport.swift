@@ -14,6 +14,7 @@ enum RestoreReport {
         let event: ClusterEvent
         let time: String
         let prefix: [UInt8]
+        /// The `name=value` parts of the audit record's target that precede the key prefix.
         let fields: [Substring]
 
         init?(_ event: ClusterEvent, action: String) {

@@ -48,7 +48,7 @@ struct RoutingReport {
     /// Nodes that are up, in the order of the configuration file.
     func reachableNodes() -> [NodeEndpoint] {
         let unreliable = unreliableNodeNames()
-        let members = view.orderedMembers.filter { view.detector.isLive($0.id) }.map { member in
+        let members = view.orderedNodes.filter { view.detector.isLive($0.id) }.map { member in
             NodeEndpoint(name: member.name, address: member.address, isUnreliable: unreliable.contains(member.name))
         }
         return members

@@ -8,7 +8,7 @@ struct SplitClusterReport {
     let divergedNames: [String]
 
     func reasons() -> [Reason] {
-        view.droppedMembers.map { node in
+        view.droppedNodes.map { node in
             let evidence: LeftBehind? = view.heartbeats[node.id]?.leftBehind
             let witness: String = evidence?.witness.map(view.name) ?? "A controller"
             let writes: String = evidence?.wasServing == true ? " Both sides may have accepted writes since." : ""

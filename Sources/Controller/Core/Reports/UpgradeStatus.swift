@@ -10,11 +10,11 @@ struct UpgradeStatus {
         let level = view.clusterMap?.level ?? ClusterLevel.newest
         return UpgradeDocument(
             level: level, newest: ClusterLevel.newest, finished: level >= ClusterLevel.newest,
-            waitingFor: level >= ClusterLevel.newest ? [] : membersBelow(ClusterLevel.newest))
+            waitingFor: level >= ClusterLevel.newest ? [] : nodeNamesBelowLevel(ClusterLevel.newest))
     }
 
     /// The names of members, except removed ones, that have not reported that they support the cluster level `level`.
-    func membersBelow(_ level: Int) -> [String] {
+    func nodeNamesBelowLevel(_ level: Int) -> [String] {
         view.state.members.filter { (view.heartbeats[$0.id]?.level ?? ClusterLevel.oldest) < level }.map(\.name)
     }
 
@@ -22,7 +22,7 @@ struct UpgradeStatus {
     /// health status, because the cluster serves normally.
     func notes() -> [String] {
         guard let map = view.clusterMap, map.level < ClusterLevel.newest else { return [] }
-        let outdatedNodes = membersBelow(ClusterLevel.newest)
+        let outdatedNodes = nodeNamesBelowLevel(ClusterLevel.newest)
         let next =
             outdatedNodes.isEmpty
             ? "all nodes run the new release, so you can run kv upgrade finish"

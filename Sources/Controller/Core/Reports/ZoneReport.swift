@@ -73,7 +73,7 @@ struct ZoneReport {
         }
         let isolation = ZoneIsolation(nodes)
         return map.partitions.count {
-            isolation.hasSharedZone($0.members) || isolation.hasSharedZone($0.previous ?? [])
+            isolation.hasMembersInSameZone($0.members) || isolation.hasMembersInSameZone($0.previous ?? [])
         }
     }
 

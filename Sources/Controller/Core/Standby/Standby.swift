@@ -72,7 +72,7 @@ struct Standby {
                 random: SystemRandomNumberGenerator())
             current.lastTickAt = now
         }
-        current.core?.note(standbyContext(current, status, map, now: now))
+        current.core?.setStandbyContext(standbyContext(current, status, map, now: now))
         while now - current.lastTickAt >= 100 {
             current.lastTickAt = min(now, current.lastTickAt + Self.tickInterval)
             current.core?.tick(nowMilliseconds: current.lastTickAt)
@@ -103,7 +103,7 @@ struct Standby {
         let runningNodes: Set<NodeID> = Set(
             map.nodes.map(\.id).filter { $0 == hostID || status.connectedPeers.contains($0) })
         return StandbyContext(
-            hostNodeName: hostNodeName, leader: status.leader, runningNodes: runningNodes,
+            hostNodeName: hostNodeName, electedController: status.leader, runningNodes: runningNodes,
             nodesWithoutHeartbeat: runningNodes.filter { node in
                 outage.lastHeartbeatAt[node].map { now - $0 > maximumHeartbeatGap } ?? true
             })
@@ -115,7 +115,7 @@ struct StandbyContext {
     /// The name of the node that runs the standby; `nil` in a separate controller.
     let hostNodeName: String?
     /// The node that is elected as the controller but does not respond, if any.
-    let leader: NodeID?
+    let electedController: NodeID?
     /// The node that runs the standby, and the peers to which that node has a link.
     let runningNodes: Set<NodeID>
     /// The running nodes whose heartbeats do not arrive here, probably because they have found a controller.

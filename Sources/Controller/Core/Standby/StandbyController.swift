@@ -16,10 +16,10 @@ package actor StandbyController {
 
     /// - Parameter controllerExecutor: the executor of the controller in this process, which is checked for stalls.
     init(
-        host: String?, settings: ControllerSettings, watching controllerExecutor: QueueExecutor, logger: Logger,
+        hostNodeName: String?, settings: ControllerSettings, watching controllerExecutor: QueueExecutor, logger: Logger,
         status: @escaping @Sendable () -> SystemStatus
     ) {
-        standby = Standby(hostNodeName: host, settings: settings, clock: .system)
+        standby = Standby(hostNodeName: hostNodeName, settings: settings, clock: .system)
         self.controllerExecutor = controllerExecutor
         self.logger = logger
         self.status = status
@@ -50,7 +50,7 @@ package actor StandbyController {
     }
 
     /// A read-only controller for one request; see `Standby.core`.
-    package func controller() -> Controller? {
+    package func readOnlyController() -> Controller? {
         do {
             return try standby.core(for: status()).map {
                 Controller(Controller.SharedCore(core: $0, executor: executor))

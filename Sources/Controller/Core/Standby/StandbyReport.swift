@@ -29,7 +29,7 @@ struct StandbyReport {
             view.detector.isLive($0) || view.blockedEventLoopCondition(of: $0) != nil
         }
         return system.canWork(with: live, policy: .standard)
-            && (standbyContext.leader != nil || live.contains(where: view.isUnresponsive))
+            && (standbyContext.electedController != nil || live.contains(where: view.isUnresponsive))
     }
 
     var reason: Reason {
@@ -73,7 +73,7 @@ struct StandbyReport {
     /// Removes the conclusions that depend on the heartbeats of the nodes in `nodesWithoutHeartbeat`.
     func restrictToPartialView(_ state: inout StateDocument) {
         let names: [String] = nodesWithoutHeartbeat.map(view.name)
-        guard !names.isEmpty, view.droppedMembers.isEmpty else { return }
+        guard !names.isEmpty, view.droppedNodes.isEmpty else { return }
         let noControllerReason: Reason =
             standbyContext.hostNodeName.map {
                 Reason(.noController, "\($0) cannot reach the controller. Check its links, or query another node")

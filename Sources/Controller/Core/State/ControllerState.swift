@@ -106,6 +106,7 @@ struct NodeRecord: Hashable, Sendable, Codable {
     var invitation: UInt64?
     /// The earliest valid issue time for this node's certificates. See `NodeInfo.certifiedSince`.
     var certifiedSince: Int?
+    /// The node's data directory and command line, for advice about starting it.
     var launch: NodeLaunch?
     /// Former incarnations of this node's data directory, which must not rejoin as this node.
     var retired: [UInt64] = []

@@ -20,7 +20,7 @@ struct ControllerStore: StatePersistence {
         var checksum: UInt32
     }
 
-    private static let headName = StoreOwnership.controllerStateName
+    private static let headName = StoreOwnership.controllerMetadataName
     /// The size of each part of the map, in bytes. A metadata value holds at most 1 MiB.
     private static let partBytes = 512 << 10
 

@@ -14,9 +14,9 @@ struct StateInvariants {
         require(Set(state.nodes.map(\.id)).count == state.nodes.count, "two nodes share an ID")
         require(Set(state.nodes.map(\.name)).count == state.nodes.count, "two nodes share a name")
         require(state.nodes.allSatisfy { $0.id.rawValue < state.nextNode }, "a node ID was never reserved")
-        for work in state.work {
-            let occurrenceCount = state.work.count { $0.kind == work.kind && $0.node == work.node }
-            require(occurrenceCount == 1, "the \(work.kind) of node \(work.node) is tracked twice")
+        for task in state.work {
+            let occurrenceCount = state.work.count { $0.kind == task.kind && $0.node == task.node }
+            require(occurrenceCount == 1, "the \(task.kind) of node \(task.node) is tracked twice")
         }
         guard let map else { return violations }
         require(map.cluster == state.cluster, "the map belongs to another cluster")

@@ -9,14 +9,16 @@ protocol StatePersistence {
     /// Saves the changed segments of the log.
     func save(_ log: EventLog) throws(StorageError)
     /// Saves the result of a recovery.
-    mutating func replace(_ state: ControllerState, map: ClusterMap) throws(StorageError)
+    mutating func installRecovery(_ state: ControllerState, map: ClusterMap) throws(StorageError)
     /// Non-nil once this object rejects all writes, because another controller may have taken over. The error describes
     /// the outcome of the last write.
     var revocationError: ControllerError? { get }
 }
 
 extension StatePersistence {
-    mutating func replace(_ state: ControllerState, map: ClusterMap) throws(StorageError) { try save(state, map: map) }
+    mutating func installRecovery(_ state: ControllerState, map: ClusterMap) throws(StorageError) {
+        try save(state, map: map)
+    }
     var revocationError: ControllerError? { nil }
 }
 

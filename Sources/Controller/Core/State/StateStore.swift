@@ -3,7 +3,7 @@ import KVProtocols
 import Logging
 
 /// Owns the controller's durable state and the cluster map. They change only by `commit`, `updateAndSaveLater` and
-/// `replace`.
+/// `installRecovery`.
 final class StateStore {
     private(set) var state: ControllerState
     /// The newest published map; `nil` before the first one.
@@ -41,7 +41,7 @@ final class StateStore {
     }
 
     /// Makes commits fail whenever `veto` returns an error, so that an outdated state never produces a map.
-    func rejectCommits(when veto: @escaping () -> ControllerError?) { self.veto = veto }
+    func setCommitVeto(to veto: @escaping () -> ControllerError?) { self.veto = veto }
 
     var isReadOnly: Bool { veto() != nil }
 
@@ -68,7 +68,7 @@ final class StateStore {
     }
 
     /// Installs the result of a recovery, even while commits are rejected. The map keeps its epoch.
-    func replace(_ state: ControllerState, map: ClusterMap) throws(ControllerError) {
+    func installRecovery(_ state: ControllerState, map: ClusterMap) throws(ControllerError) {
         try saveAndPublish(state, newMap: map, isRecovery: true)
     }
 
@@ -90,7 +90,7 @@ final class StateStore {
         next.format = ControllerState.format(level: (newMap ?? clusterMap)?.level ?? ClusterLevel.oldest)
         do {
             if isRecovery, let newMap {
-                try persistence.replace(next, map: newMap)
+                try persistence.installRecovery(next, map: newMap)
             } else {
                 try persistence.save(next, map: newMap)
             }

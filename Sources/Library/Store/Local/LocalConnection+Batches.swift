@@ -10,7 +10,7 @@ import KVService
 /// Calls that carry several operations.
 extension LocalConnection {
     /// A validated operation of a batch or a transaction.
-    private struct ValidatedOperation: BatchPart {
+    private struct ValidatedOperation: PreparedOperation {
         let key: String
         private let parsedKey: Key
         private let action: BatchOperation.Action
@@ -61,8 +61,9 @@ extension LocalConnection {
         let isWrite = items.contains { $0.isWrite }
         return try await retrying(isWrite: isWrite, &retryBudget) { attempt throws(StoreError) in
             let operations = items.map(\.operation)
-            let results: [BatchRun.Result] = try await attempt.listener.call(isWrite: isWrite, within: attempt.timeout)
-            {
+            let results: [BatchRun.Result] = try await attempt.listener.awaitCompletion(
+                isWrite: isWrite, within: attempt.timeout
+            ) {
                 completion throws(ServiceError) in
                 try attempt.service.startBatch(
                     operations, isOrdered: true, timeout: attempt.nodeTimeoutMilliseconds, as: Self.hostGrant,
@@ -90,11 +91,12 @@ extension LocalConnection {
         return try await retrying(isWrite: isWrite) { attempt throws(StoreError) in
             let transaction = Transaction(
                 tests: tests, then: then.map(\.operation), otherwise: otherwise.map(\.operation))
-            let outcome: Outcome = try await attempt.listener.call(isWrite: isWrite, within: attempt.timeout) {
+            let outcome: Outcome = try await attempt.listener.awaitCompletion(isWrite: isWrite, within: attempt.timeout)
+            {
                 completion throws(ServiceError) in
                 try attempt.service.transact(
                     transaction, timeout: attempt.nodeTimeoutMilliseconds, as: Self.hostGrant,
-                    lease: MemoryLease(attempt.service.responseBudget), expansion: 1
+                    lease: MemoryLease(attempt.service.responseBudget), encodingExpansion: 1
                 ) { completion(.success($0)) }
             }
             do throws(Problem) {

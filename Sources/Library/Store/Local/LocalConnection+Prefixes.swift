@@ -14,20 +14,20 @@ extension LocalConnection {
             let page = try await attempt.listener.perform(isWrite: false, within: attempt.timeout) {
                 service throws(ServiceError) in
                 let query = ListingQuery(
-                    prefix: Array(listing.keys.prefix.utf8), delimiter: listing.delimiter.map { Array($0.utf8) },
+                    prefix: Array(listing.selection.prefix.utf8), delimiter: listing.delimiter.map { Array($0.utf8) },
                     limit: listing.pageSize, after: after, includesValues: listing.includesValues,
-                    range: try KeyRange(listing.keys))
+                    range: try KeyRange(listing.selection))
                 return try await service.list(query, as: Self.hostGrant, lease: MemoryLease(service.responseBudget))
             }
             return try ListingPage(
                 keys: page.entries.map(\.key.description),
                 entries: listing.includesValues ? page.entries.map { Entry($0.key, $0.record) } : [],
-                prefixes: page.prefixes.map { String(decoding: $0, as: UTF8.self) }, cursor: page.next?.description,
+                prefixes: page.groups.map { String(decoding: $0, as: UTF8.self) }, cursor: page.next?.description,
                 missingPartitions: page.unavailablePartitions.count)
         }
     }
 
-    func scan(_ keys: KeySelection, deletes: Bool, total: inout Int) async throws(StoreError) {
+    func countOrDelete(_ keys: KeySelection, deletes: Bool, total: inout Int) async throws(StoreError) {
         var lastProgress: PrefixProgress?
         while lastProgress?.isComplete != true {
             let progress = try await scanNextPage(keys, deletes: deletes, after: lastProgress)
@@ -42,12 +42,12 @@ extension LocalConnection {
         try await retrying(isWrite: deletes) { attempt throws(StoreError) in
             let (progress, failure) = try await attempt.listener.perform(isWrite: deletes, within: attempt.timeout) {
                 service throws(ServiceError) in
-                try await service.scan(
+                try await service.countOrDelete(
                     Array(keys.prefix.utf8), range: KeyRange(keys), after: last?.after, pass: last?.pass ?? .single,
                     deletes ? .delete : .count,
                     timeout: attempt.nodeTimeoutMilliseconds, as: Self.hostGrant)
             }
-            if let failure { throw StoreError(StatusMapping.problem(ofScan: failure), isWrite: deletes) }
+            if let failure { throw StoreError(StatusMapping.problem(ofPrefixOperation: failure), isWrite: deletes) }
             return progress
         }
     }

@@ -24,7 +24,9 @@ struct LocalConnection: StoreConnection {
 
         /// Completes the call. The lease on the response's memory is dropped, because the host application owns the
         /// value from here on.
-        func receive(_ executed: OperationResult, lease: MemoryLease?) { completion(.success(executed.outcome)) }
+        func receive(_ operationResult: OperationResult, lease: MemoryLease?) {
+            completion(.success(operationResult.outcome))
+        }
     }
 
     /// The grant for in-process calls. It has admin permission, because the host application can read the node's files
@@ -34,7 +36,7 @@ struct LocalConnection: StoreConnection {
     let frontEnd: LocalFrontEnd
     let timeout: Duration
 
-    var holderCounter: LockAndSessionCounter? { frontEnd.holderCounter }
+    var lockAndSessionCounter: LockAndSessionCounter? { frontEnd.lockAndSessionCounter }
 
     func with(timeout: Duration) -> LocalConnection { LocalConnection(frontEnd: frontEnd, timeout: timeout) }
 
@@ -42,18 +44,19 @@ struct LocalConnection: StoreConnection {
     func retrying<Value>(
         isWrite: Bool, _ body: (Attempt) async throws(StoreError) -> Value
     ) async throws(StoreError) -> Value {
-        var attempts = RetryBudget(within: timeout)
-        return try await retrying(isWrite: isWrite, &attempts, body)
+        var retryBudget = RetryBudget(within: timeout)
+        return try await retrying(isWrite: isWrite, &retryBudget, body)
     }
 
     func retrying<Value>(
-        isWrite: Bool, _ attempts: inout RetryBudget, _ body: (Attempt) async throws(StoreError) -> Value
+        isWrite: Bool, _ retryBudget: inout RetryBudget, _ body: (Attempt) async throws(StoreError) -> Value
     ) async throws(StoreError) -> Value {
-        try await attempts.run(isWrite: isWrite) { attempts throws(StoreError) in
+        try await retryBudget.run(isWrite: isWrite) { retryBudget throws(StoreError) in
             let listener = try frontEnd.requireListener(isWrite: isWrite)
             return try await body(
                 Attempt(
-                    listener: listener, timeout: attempts.attemptTimeout(isWrite: isWrite, reservesFailoverTime: false))
+                    listener: listener,
+                    timeout: retryBudget.attemptTimeout(isWrite: isWrite, reservesFailoverTime: false))
             )
         }
     }
@@ -64,7 +67,8 @@ struct LocalConnection: StoreConnection {
     private func execute(isWrite: Bool, _ operation: () -> Operation) async throws(StoreError) -> BatchResult {
         try await retrying(isWrite: isWrite) { attempt throws(StoreError) in
             let operation = operation()
-            let outcome: Outcome = try await attempt.listener.call(isWrite: isWrite, within: attempt.timeout) {
+            let outcome: Outcome = try await attempt.listener.awaitCompletion(isWrite: isWrite, within: attempt.timeout)
+            {
                 completion throws(ServiceError) in
                 try attempt.service.submit(
                     operation, timeout: attempt.nodeTimeoutMilliseconds, as: Self.hostGrant,
@@ -108,14 +112,14 @@ struct LocalConnection: StoreConnection {
     /// because that works at every cluster level, whereas `Operation.keptExpiry` does not.
     private func putKeepingExpiry(_ operation: Operation) async throws(StoreError) -> Version {
         try await retrying(isWrite: true) { attempt throws(StoreError) in
-            let (executed, _) = try await attempt.listener.perform(isWrite: true, within: attempt.timeout) {
+            let (operationResult, _) = try await attempt.listener.perform(isWrite: true, within: attempt.timeout) {
                 service throws(ServiceError) in
                 try await service.execute(
                     operation, keepsExpiry: true, allowsAnyExpiry: false, isTraced: false,
                     timeout: attempt.nodeTimeoutMilliseconds, as: Self.hostGrant,
                     lease: MemoryLease(service.responseBudget))
             }
-            let result = BatchResult(executed.outcome, of: operation, isSingleCall: true)
+            let result = BatchResult(operationResult.outcome, of: operation, isSingleCall: true)
             if let error = result.error { throw error }
             return try unwrapResultField(result.version)
         }
@@ -144,7 +148,7 @@ struct LocalConnection: StoreConnection {
         let (key, seconds) = (try Arguments.validatedKey(key), try ttl.map(Arguments.ttlSeconds))
         return try await retrying(isWrite: true) { attempt throws(StoreError) in
             let expiresAt = TimeToLive.expiry(seconds)
-            let executed = try await attempt.listener.perform(isWrite: true, within: attempt.timeout) {
+            let operationResult = try await attempt.listener.perform(isWrite: true, within: attempt.timeout) {
                 service throws(ServiceError) in
                 try await service.setExpiry(
                     of: key, to: expiresAt, Condition(condition), timeout: attempt.nodeTimeoutMilliseconds,
@@ -152,7 +156,7 @@ struct LocalConnection: StoreConnection {
                     lease: MemoryLease(service.responseBudget))
             }
             let result = BatchResult(
-                executed.outcome, of: .put(key, value: [], expiresAt: expiresAt, .none), isSingleCall: true)
+                operationResult.outcome, of: .put(key, value: [], expiresAt: expiresAt, .none), isSingleCall: true)
             if let error = result.error { throw error }
             return result.version.map { Expiry(version: $0, until: expiresAt) }
         }

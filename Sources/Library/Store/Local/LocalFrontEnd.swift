@@ -20,11 +20,13 @@ final class LocalFrontEnd: NodeHost {
     private static let bootstrapHint =
         "a new cluster needs all its nodes running, with the same members in the same order"
 
+    /// Whether it is certain that the nodes never belonged to an earlier cluster, so that creating the cluster need not
+    /// wait for heartbeats from one.
     let hasNoEarlierCluster: Bool
     /// The node's request to leave its cluster.
     let departure = DepartureRequest()
     /// Counts the running calls of `withLock` and `withSession`, for which a stopping node waits.
-    let holderCounter = LockAndSessionCounter()
+    let lockAndSessionCounter = LockAndSessionCounter()
     private let nodeName: String
     private let state = Mutex(State())
     private let isStopping = Atomic(false)

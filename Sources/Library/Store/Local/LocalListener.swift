@@ -49,7 +49,7 @@ final class LocalListener: Service {
         state.locked { $0.isOpen = false }
         // Wait for the calls in progress, in a task that cannot be cancelled, because the node's event loops must
         // outlive them. Stopping the node's core ends all of these calls. Watches have no deadline, so they are
-        // interrupted at once.
+        // interrupted immediately.
         await Task {
             while state.locked({ !$0.activeCalls.isEmpty }) {
                 interruptCalls { $0.map { $0 <= .now } ?? true }
@@ -84,7 +84,7 @@ final class LocalListener: Service {
     /// first.
     /// - Parameter start: starts the call. Unless `start` throws, it must call `completion` exactly once, on any
     ///   thread.
-    func call<Value: Sendable>(
+    func awaitCompletion<Value: Sendable>(
         isWrite: Bool, within timeout: Duration,
         _ start: (_ completion: @escaping @Sendable (Result<Value, ServiceError>) -> Void) throws(ServiceError) -> Void
     ) async throws(StoreError) -> Value {
@@ -102,12 +102,13 @@ final class LocalListener: Service {
         return try await outcome.wait { .cancellation(isWrite: isWrite, isSent: true) }.get()
     }
 
-    /// Like `call`, for the service's asynchronous methods. `body` runs to completion even if the caller stops waiting.
+    /// Like `awaitCompletion`, for the service's asynchronous methods. `body` runs to completion even if the caller
+    /// stops waiting.
     func perform<Value: Sendable>(
         isWrite: Bool, within timeout: Duration,
         _ body: @escaping @Sendable (KeyService) async throws(ServiceError) -> Value
     ) async throws(StoreError) -> Value {
-        try await call(isWrite: isWrite, within: timeout) { [service] completion in
+        try await awaitCompletion(isWrite: isWrite, within: timeout) { [service] completion in
             Task {
                 do throws(ServiceError) { completion(.success(try await body(service))) } catch {
                     completion(.failure(error))

@@ -9,7 +9,7 @@ import Synchronization
 
 extension LocalConnection {
     func watch(
-        _ target: WatchTarget, after position: String?, _ attempts: RetryBudget
+        _ target: WatchTarget, after position: String?, _ retryBudget: RetryBudget
     ) async throws(StoreError) -> any WatchSource {
         _ = try target.heartbeat.map(Arguments.heartbeatSeconds)
         let after: WatchCursor?
@@ -21,7 +21,7 @@ extension LocalConnection {
             : WatchRequest(prefix: Array(target.keyOrPrefix.utf8), values: target.includesValues, after: after)
         let listener = try frontEnd.requireListener(isWrite: false)
         let admitted = try await listener.perform(
-            isWrite: false, within: attempts.attemptTimeout(isWrite: false, reservesFailoverTime: false)
+            isWrite: false, within: retryBudget.attemptTimeout(isWrite: false, reservesFailoverTime: false)
         ) { service throws(ServiceError) in
             try await service.watch(request, as: Self.hostGrant) { true }
         }
@@ -32,6 +32,7 @@ extension LocalConnection {
 /// Buffers a watch's items between the node and the reader. The buffer is small, because the node also queues items for
 /// a paused reader.
 private final class WatchQueue: Sendable {
+    /// Items that were added together, and their estimated size in memory.
     typealias Batch = (items: [WatchItem], bytes: Int)
 
     private static let maximumBytes = 512 << 10
@@ -53,6 +54,7 @@ private final class WatchQueue: Sendable {
         {}
     }
 
+    /// Frees the buffer space of a batch that the reader has taken from `batches`.
     func release(_ batch: Batch) { bufferedBytes.subtract(batch.bytes, ordering: .relaxed) }
     func finish(throwing error: (any Error)? = nil) { continuation.finish(throwing: error) }
 }
@@ -62,6 +64,7 @@ private final class LocalWatch: WatchSource {
     private let queue = WatchQueue()
     private var batches: AsyncThrowingStream<WatchQueue.Batch, any Error>.Iterator
     private var items: ArraySlice<WatchItem> = []
+    /// Finishing this stream stops the task that delivers the items.
     private let stop: AsyncStream<Never>.Continuation
 
     init(_ admitted: AdmittedWatch, _ target: WatchTarget, on listener: LocalListener) throws(StoreError) {
@@ -96,14 +99,14 @@ private final class LocalWatch: WatchSource {
     }
 
     private static func deliver(_ admitted: AdmittedWatch, _ target: WatchTarget, to queue: WatchQueue) async {
-        var positions = WatchPositionReporter(
+        var positionReporter = WatchPositionReporter(
             admitted.makeIDEncoder(for: LocalConnection.hostGrant), heartbeatInterval: target.heartbeat ?? .seconds(1))
         var failure: (any Error)?
         do {
             try await admitted.run { watchReport in
                 var items = watchReport.changes.indices.map { item(watchReport, $0, values: target.includesValues) }
                 var bytes = watchReport.changes.reduce(0) { $0 + $1.key.bytes.count + ($1.record.value?.count ?? 0) }
-                if let positionEvent = positions.positionEvent(after: watchReport) {
+                if let positionEvent = positionReporter.positionEvent(after: watchReport) {
                     items.append(
                         positionEvent.isReset
                             ? .reset(position: positionEvent.id)
@@ -115,7 +118,7 @@ private final class LocalWatch: WatchSource {
         } catch {
             failure = error
         }
-        if let positionEvent = positions.finalPositionEvent() {
+        if let positionEvent = positionReporter.finalPositionEvent() {
             await queue.add([.heartbeat(position: positionEvent.id, isBehind: true)], dataBytes: 0)
         }
         queue.finish(throwing: failure)

@@ -9,6 +9,7 @@ final class ApplicationCalls {
     private struct Call {
         let partition: PartitionID
         let node: NodeID
+        /// Whether `node` is asked to forward the request to the leader, rather than believed to be the leader.
         let isRelayed: Bool
         let deadline: UInt64
         let completion: (ApplicationReply) -> Void
@@ -19,7 +20,7 @@ final class ApplicationCalls {
 
     /// How many milliseconds this node keeps relaying through a peer that can reach the leader.
     private static let relayLifetimeMilliseconds: UInt64 = 1_000
-    private static let relayedTimeout: UInt64 = 30_000
+    private static let forwardTimeoutMilliseconds: UInt64 = 30_000
     /// How long a call keeps waiting after this node learns of another leader, because the announcement of a leadership
     /// transfer can overtake the previous leader's last responses.
     private static let supersededGraceMilliseconds: UInt64 = 50
@@ -60,7 +61,9 @@ final class ApplicationCalls {
             context.now < $0.until && peers.connected.contains($0.node) ? $0.node : nil
         }
         let leader = relay == nil ? connectedLeader(of: partition) : nil
-        guard let node = relay ?? leader ?? nextMember(of: partition) else { return completion(.rejected(.electing)) }
+        guard let node = relay ?? leader ?? nextConnectedMember(of: partition) else {
+            return completion(.rejected(.electing))
+        }
         send(
             request,
             Call(
@@ -79,7 +82,7 @@ final class ApplicationCalls {
         guard mayRelay, let leader = connectedLeader(of: partition), leader != node else {
             return reply(.rejected(.notLeader(leader: operations.leader(of: partition))))
         }
-        let deadline = context.now + Self.relayedTimeout
+        let deadline = context.now + Self.forwardTimeoutMilliseconds
         send(request, Call(partition: partition, node: leader, isRelayed: false, deadline: deadline, completion: reply))
     }
 
@@ -104,7 +107,7 @@ final class ApplicationCalls {
 
     /// Abandons calls that are past their deadline. A paused leader does not respond, so a call is also abandoned when
     /// another leader is known.
-    func expireOverdue() {
+    func timeOutOverdue() {
         relays = relays.filter { context.now < $0.value.until }
         abandon(isLeaderLost: false) { context.now >= $0.deadline }
         for (id, call) in calls where !call.isRelayed {
@@ -116,9 +119,9 @@ final class ApplicationCalls {
         }
     }
 
-    func peerDisconnected(_ peer: NodeID, wasLeaving: Bool) {
+    func peerDisconnected(_ peer: NodeID, wasStopping: Bool) {
         relays = relays.filter { $0.value.node != peer }
-        abandon(isLeaderLost: !wasLeaving) { $0.node == peer }
+        abandon(isLeaderLost: !wasStopping) { $0.node == peer }
     }
 
     func abandonAll() { abandon(isLeaderLost: false) { _ in true } }
@@ -143,7 +146,7 @@ final class ApplicationCalls {
         operations.leader(of: partition).flatMap { peers.connected.contains($0) ? $0 : nil }
     }
 
-    private func nextMember(of partition: PartitionID) -> NodeID? {
+    private func nextConnectedMember(of partition: PartitionID) -> NodeID? {
         let members = (cluster.map?.partitions[Int(partition.rawValue)].members ?? []).filter(peers.connected.contains)
         roundRobinIndex = (roundRobinIndex + 1) % 1_000_000
         return members.isEmpty ? nil : members[roundRobinIndex % members.count]

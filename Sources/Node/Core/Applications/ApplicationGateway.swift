@@ -63,7 +63,7 @@ extension Node: ApplicationGateway {
             membership.everyone.filter { !unreachableNodes.contains($0) }, policy: map.unsizedPolicy)
     }
 
-    package func recordTraffic(_ traffic: Traffic) { core.run { $0?.operations.add(traffic) } }
+    package func recordTraffic(_ traffic: Traffic) { core.run { $0?.operations.addTraffic(traffic) } }
 
     package func recordFailure(at key: Key, isWrite: Bool, afterMilliseconds duration: UInt64) {
         let partition: PartitionID = key.partition(of: settings.partitions)

@@ -76,11 +76,13 @@ final class ApplicationWorker: PartitionReader, Sendable {
         return try readOnCore { [partition] reads, finish in reads.read(partition, keys, completion: finish) }
     }
 
-    func keys(prefix: [UInt8], after: Key?, limit: Int, liveAt wall: UInt64) throws -> (keys: [Key], reach: Key?)? {
+    func keys(prefix: [UInt8], after: Key?, limit: Int, liveAt wallTime: UInt64) throws -> (
+        keys: [Key], resumeAfter: Key?
+    )? {
         try checkCancellation()
         let request = ListRequest(keysWith: prefix, after: after, limit: limit)
         return try readOnCore { [partition] reads, finish in
-            reads.list(partition, request, liveAt: wall, completion: finish)
+            reads.list(partition, request, liveAt: wallTime, completion: finish)
         }
     }
 

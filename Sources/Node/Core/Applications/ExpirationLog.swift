@@ -7,6 +7,7 @@ import KVReplication
 final class ExpirationLog {
     static let retention: UInt64 = 5_000
 
+    /// For each hash tag, including its braces: when the oldest buffered expiration was added, and the expirations.
     private var expirationsByTag: [[UInt8]: (since: UInt64, expirations: [Expiration])] = [:]
     private var bytes: Int = 0
     private var nextSweepAt: UInt64 = 0
@@ -18,14 +19,14 @@ final class ExpirationLog {
         guard key.first == UInt8(ascii: "{"), let end = key.firstIndex(of: UInt8(ascii: "}")) else { return }
         guard bytes < Expiration.maximumQueueBytes else { return droppedCount += 1 }
         expirationsByTag[Array(key[...end]), default: (now, [])].expirations.append(expiration)
-        bytes += expiration.bytes
+        bytes += expiration.memoryBytes
     }
 
     func take(_ tag: [UInt8]) -> [Expiration] {
         guard !expirationsByTag.isEmpty, let expirations = expirationsByTag.removeValue(forKey: tag)?.expirations else {
             return []
         }
-        for expiration in expirations { bytes -= expiration.bytes }
+        for expiration in expirations { bytes -= expiration.memoryBytes }
         return expirations
     }
 

@@ -13,21 +13,21 @@ struct ExpiryHolds {
 
     var isEmpty: Bool { holds.isEmpty }
 
-    mutating func hold(_ prefix: [UInt8], at wall: UInt64) {
+    mutating func hold(_ prefix: [UInt8], at wallTime: UInt64) {
         release(prefix)
-        holds.append((prefix, wall))
+        holds.append((prefix, wallTime))
     }
 
     mutating func release(_ prefix: [UInt8]) { holds.removeAll { $0.prefix == prefix } }
 
     /// Returns the time against which an operation checks expiry. Client operations always use the real time.
-    func expiryClock(for pending: PendingOperation, now wall: UInt64) -> UInt64 {
+    func expiryClock(for pending: PendingOperation, now wallTime: UInt64) -> UInt64 {
         switch pending.origin {
-        case .client, .batch, .peer, .detour: return wall
+        case .client, .batch, .peer, .detour: return wallTime
         case .application, .internalRead:
             guard let key = pending.operation.key, let hold = holds.first(where: { key.hasPrefix($0.prefix) }),
-                (hold.since..<hold.since + Self.maximumHoldMilliseconds).contains(wall)
-            else { return wall }
+                (hold.since..<hold.since + Self.maximumHoldMilliseconds).contains(wallTime)
+            else { return wallTime }
             return hold.since
         }
     }

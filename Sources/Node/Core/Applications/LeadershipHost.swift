@@ -73,10 +73,11 @@ final class LeadershipHost: ApplicationHost, PartitionReader {
     var wallMilliseconds: UInt64 { context.wallTime }
     var reader: any PartitionReader { self }
     var areReadsSlow: Bool { context.prefetcher.isSlow }
-    var clusterLevel: Int { operations.level }
+    var clusterLevel: Int { operations.clusterLevel }
     var acceptsReclaimNotesWhenFull: Bool { operations.supportsReclaimNotes }
     var isFlushingBacklog: Bool {
-        (context.storage.isOverLimit || context.storage.isOverUnflushedLimit) && context.storage.degradation == nil
+        (context.storage.isOverOverlayLimit || context.storage.isOverUnflushedLimit)
+            && context.storage.degradation == nil
     }
 
     func ownsKey(_ key: Key) -> Bool { key.partition(of: context.settings.partitions) == partition }
@@ -112,11 +113,11 @@ final class LeadershipHost: ApplicationHost, PartitionReader {
         replicas[partition]?.machine.lastEndedLeadership.flatMap { $0.ballot == ballot ? $0 : nil }
     }
 
-    func directlyFollows(_ end: EndedLeadership) -> Bool? {
+    func directlyFollows(_ predecessor: EndedLeadership) -> Bool? {
         guard isCurrent, let replica = replicas[partition] else { return false }
         // Only a recent election qualifies, because the expiration log may have dropped older expirations before the
         // application took them.
-        return replica.machine.directlyFollows(end, since: now - min(now, ExpirationLog.retention - 1))
+        return replica.machine.directlyFollows(predecessor, since: now - min(now, ExpirationLog.retention - 1))
     }
 
     @discardableResult
@@ -149,8 +150,8 @@ final class LeadershipHost: ApplicationHost, PartitionReader {
 
     func read(_ keys: [Key]) -> [Record?] { reads.readBlocking(partition, keys) }
 
-    func keys(prefix: [UInt8], after: Key?, limit: Int, liveAt wall: UInt64) -> (keys: [Key], reach: Key?)? {
-        reads.listBlocking(partition, ListRequest(keysWith: prefix, after: after, limit: limit), liveAt: wall)
+    func keys(prefix: [UInt8], after: Key?, limit: Int, liveAt wallTime: UInt64) -> (keys: [Key], resumeAfter: Key?)? {
+        reads.listBlocking(partition, ListRequest(keysWith: prefix, after: after, limit: limit), liveAt: wallTime)
     }
 }
 

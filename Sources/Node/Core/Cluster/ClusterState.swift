@@ -13,9 +13,11 @@ final class ClusterState {
         var fence: UInt64 = 0
         var leftBehind: LeftBehind?
         var lastServed: LastServed?
-        var history = JournalHistory()
+        var journalHistory = JournalHistory()
+        /// The journal positions that this node remembers for its peers, to detect a rollback of their data
+        /// directories.
         var peerMarks: [JournalMark] = []
-        var system = SystemImage()
+        var systemImage = SystemImage()
     }
 
     /// The last boot in which the node served requests, and the node ID that it had then.
@@ -56,14 +58,14 @@ final class ClusterState {
         identity = stored.identity
         map = stored.map
         fence = stored.fence
-        rollbackEvidence = stored.history.lost
+        rollbackEvidence = stored.journalHistory.lost
         dropEvidence = stored.leftBehind
         lastServed = stored.lastServed
     }
 
     var me: NodeID { identity.node }
     var level: Int { map?.level ?? 0 }
-    var isFenceDurable: Bool { context.storage.durable >= fenceJournalPosition }
+    var isFenceDurable: Bool { context.storage.durablePosition >= fenceJournalPosition }
     var isRolledBack: Bool { rollbackEvidence?.belongs(to: identity) == true }
     /// Why the controller or a peer rejected this node; `nil` if none did. A rejected node does not vote.
     var rejectionReason: String? {
@@ -75,7 +77,7 @@ final class ClusterState {
         dropEvidence?.applies(for: me, map: map, fence: fence) == true ? dropEvidence : nil
     }
     var lastServedBoot: UInt64? { lastServed?.node == me ? lastServed?.boot : nil }
-    var isMapDurable: Bool { context.storage.durable >= mapJournalPosition }
+    var isMapDurable: Bool { context.storage.durablePosition >= mapJournalPosition }
 
     func name(of node: NodeID?) -> String? {
         guard let node else { return nil }
@@ -121,7 +123,7 @@ final class ClusterState {
         } catch {
             context.logger.error("failed to save the cluster map", metadata: ["error": "\(error)"])
         }
-        (self.map, mapJournalPosition) = (map, context.storage.appended)
+        (self.map, mapJournalPosition) = (map, context.storage.appendedPosition)
         adoptIncarnation(from: map)
         return true
     }
@@ -145,7 +147,7 @@ final class ClusterState {
     func raiseFence(to epoch: UInt64) -> Bool {
         guard epoch > fence else { return false }
         context.storage.saveNodeMetadata(Self.fenceMetadataKey, Array(String(epoch).utf8))
-        (fence, fenceJournalPosition) = (epoch, context.storage.appended)
+        (fence, fenceJournalPosition) = (epoch, context.storage.appendedPosition)
         context.logger.notice("cluster recovery started", metadata: ["kv.fence": "\(epoch)"])
         return true
     }

@@ -8,7 +8,7 @@ import Synchronization
 final class ControllerSession: Sendable {
     private struct State {
         var trust = ControllerTrust()
-        var position: StartPosition
+        var startPosition: StartPosition
         var distrustCause: ControllerTrust.DistrustReason?
         var distrustMessage: String?
         var rejoinReason: String?
@@ -33,7 +33,7 @@ final class ControllerSession: Sendable {
     /// - Parameter positionAtStart: the journal's position before this process wrote anything.
     init(directory: DataDirectory, positionAtStart: UInt64) {
         self.directory = directory
-        state = Mutex(State(position: StartPosition(positionAtStart: positionAtStart)))
+        state = Mutex(State(startPosition: StartPosition(positionAtStart: positionAtStart)))
     }
 
     /// Why the controller's last reply was ignored, as a human-readable sentence.
@@ -45,11 +45,11 @@ final class ControllerSession: Sendable {
     /// Decides whether to trust a reply.
     /// - Parameters:
     ///   - cluster: the ID of the node's cluster; 0 if the node accepts any cluster.
-    ///   - epoch: the lowest map epoch that the node accepts.
+    ///   - minimumEpoch: the lowest map epoch that the node accepts.
     /// - Returns: whether the reply is trusted and, if the reason for distrusting the controller has changed, the new
     ///   reason.
     func evaluate(
-        _ reply: HeartbeatReply, cluster: UInt64, epoch: UInt64, now: UInt64
+        _ reply: HeartbeatReply, cluster: UInt64, minimumEpoch: UInt64, now: UInt64
     ) -> (isTrusted: Bool, changedReason: String?) {
         state.locked { state in
             if let ballot = reply.ballot, ballot != .zero {
@@ -58,17 +58,17 @@ final class ControllerSession: Sendable {
             } else if let controllerID = reply.controller {
                 state.trust.recordResponse(controllerID, now: now)
             }
-            let distrustCause = state.trust.distrustReason(for: reply, cluster: cluster, epoch: epoch)
+            let distrustCause = state.trust.distrustReason(for: reply, cluster: cluster, minimumEpoch: minimumEpoch)
             let hasCauseChanged = distrustCause != state.distrustCause
             state.distrustCause = distrustCause
-            state.distrustMessage = distrustCause?.explanation(cluster: cluster, epoch: epoch)
+            state.distrustMessage = distrustCause?.explanation(cluster: cluster, minimumEpoch: minimumEpoch)
             return (distrustCause == nil, hasCauseChanged ? state.distrustMessage : nil)
         }
     }
 
     /// Returns the journal position to report to the controller: see `StartPosition`.
-    func reportedPosition(_ durable: UInt64) -> UInt64 { state.locked { $0.position.positionToReport(durable) } }
-    func recordControllerConfirmation() { state.locked { $0.position.recordControllerConfirmation() } }
+    func reportedPosition(_ durable: UInt64) -> UInt64 { state.locked { $0.startPosition.positionToReport(durable) } }
+    func recordControllerConfirmation() { state.locked { $0.startPosition.recordControllerConfirmation() } }
 
     /// The ID of the controller that must be sent this node's `Holdings`, the map and replicas that a recovery needs.
     /// When this is not `nil`, the next heartbeat carries them.

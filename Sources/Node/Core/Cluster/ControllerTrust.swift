@@ -9,7 +9,9 @@ struct ControllerTrust: Sendable {
     /// Why a reply is ignored.
     enum DistrustReason: Hashable, Sendable {
         case twoControllers
+        /// The controller belongs to the cluster with this ID.
         case otherCluster(UInt64)
+        /// The controller's map has this epoch, which is lower than the node accepts.
         case outdatedMap(UInt64)
     }
 
@@ -19,7 +21,7 @@ struct ControllerTrust: Sendable {
 
     /// The IDs (`HeartbeatReply.controller`) of the controllers that responded within `silenceTimeoutMilliseconds`,
     /// most recent last.
-    private var responders: [(number: UInt64, at: UInt64)] = []
+    private var responders: [(controllerID: UInt64, at: UInt64)] = []
     private(set) var hasTwoControllers = false
     private var newestElected: (ballot: Ballot, at: UInt64)?
 
@@ -39,7 +41,7 @@ struct ControllerTrust: Sendable {
     /// different ID means that two controllers are running.
     mutating func recordResponse(_ controllerID: UInt64, now: UInt64) {
         responders.removeAll { now >= $0.at + Self.silenceTimeoutMilliseconds }
-        if let index = responders.firstIndex(where: { $0.number == controllerID }) {
+        if let index = responders.firstIndex(where: { $0.controllerID == controllerID }) {
             if index < responders.count - 1 { hasTwoControllers = true }
             responders.remove(at: index)
         }
@@ -51,14 +53,14 @@ struct ControllerTrust: Sendable {
     /// Returns why this reply is ignored; `nil` if it is trusted.
     /// - Parameters:
     ///   - cluster: the node's cluster; 0 while the node belongs to no cluster, or holds no cluster's data.
-    ///   - epoch: the lowest acceptable map epoch.
-    func distrustReason(for reply: HeartbeatReply, cluster: UInt64, epoch: UInt64) -> DistrustReason? {
+    ///   - minimumEpoch: the lowest acceptable map epoch.
+    func distrustReason(for reply: HeartbeatReply, cluster: UInt64, minimumEpoch: UInt64) -> DistrustReason? {
         if hasTwoControllers { return .twoControllers }
         guard cluster != 0 else { return nil }
         if reply.cluster != cluster { return .otherCluster(reply.cluster) }
         // Releases of cluster level 5 do not send their map epoch.
         guard reply.verdict != .welcome, reply.fence == nil, let controllerEpoch = reply.mapEpoch,
-            controllerEpoch < epoch
+            controllerEpoch < minimumEpoch
         else {
             return nil
         }
@@ -68,7 +70,7 @@ struct ControllerTrust: Sendable {
 
 extension ControllerTrust.DistrustReason {
     /// Describes the problem and its remedy, for the status and the log.
-    func explanation(cluster: UInt64, epoch: UInt64) -> String {
+    func explanation(cluster: UInt64, minimumEpoch: UInt64) -> String {
         switch self {
         case .twoControllers:
             "two controllers are responding: stop one of them. Until then, this node keeps its current cluster map"
@@ -76,7 +78,7 @@ extension ControllerTrust.DistrustReason {
             "the controller belongs to another cluster (\(other), this node's is \(cluster)), so the node ignores it. "
                 + "Restore the controller's data directory, or run `kv recover` to rebuild it from the nodes"
         case .outdatedMap(let controllerEpoch):
-            "the controller has map epoch \(controllerEpoch), but this node has \(epoch): its data directory is an old copy, so the node ignores it. "
+            "the controller has map epoch \(controllerEpoch), but this node has \(minimumEpoch): its data directory is an old copy, so the node ignores it. "
                 + "Run `kv recover` to rebuild the cluster map from the nodes"
         }
     }

@@ -54,7 +54,7 @@ struct HeartbeatExchange: Sendable {
         heartbeat.system = report.systemLeadership
         (heartbeat.dropped, heartbeat.leftBehind) = (report.map?.dropped?.map(\.id), report.leftBehind)
         if report.isServing { heartbeat.isServing = true }
-        heartbeat.servedBoot = report.servedBoot
+        heartbeat.servedBoot = report.lastServedBoot
         heartbeat.launch = settings.launch
         if report.recoveryFence > heartbeat.mapEpoch { heartbeat.pendingFence = report.recoveryFence }
         let (conditions, corruption) = (report.storageHealth.conditions, report.storageHealth.corruption)
@@ -92,7 +92,7 @@ struct HeartbeatExchange: Sendable {
         // Once the cluster uses an embedded controller, a reply without a ballot comes from a separate controller that
         // runs on an old copy of its data directory, made before that controller was retired.
         guard reply.ballot != nil || cluster.map?.system == nil, trusts(reply, core) else { return .ignored }
-        if let ballot = reply.ballot { core.systemReplica.record(responder: ballot.node) }
+        if let ballot = reply.ballot { core.systemReplica.recordController(on: ballot.node) }
         core.peers.silentNodes = reply.silent ?? []
         // An operator's request to transfer leadership takes precedence over the backoff between transfers.
         if reply.isYielding == true { core.peers.resetBackoff() }
@@ -178,7 +178,7 @@ struct HeartbeatExchange: Sendable {
             reply.cluster != cluster.identity.cluster && cluster.map == nil && !Self.holdsRecords(core)
         let (isTrusted, changedReason) = session.evaluate(
             reply, cluster: acceptsAnyCluster ? 0 : cluster.identity.cluster,
-            epoch: max(cluster.map?.epoch ?? 0, cluster.fence),
+            minimumEpoch: max(cluster.map?.epoch ?? 0, cluster.fence),
             now: clock.monotonicMilliseconds())
         if let changedReason { logger.warning("ignoring the controller", metadata: ["reason": "\(changedReason)"]) }
         return isTrusted

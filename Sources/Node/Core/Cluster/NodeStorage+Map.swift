@@ -48,7 +48,7 @@ extension NodeStorage {
     func savedMap(partitions: Int) throws -> ClusterMap? {
         guard let header = try loadMapHeader() else { return nil }
         var bytes: [UInt8] = []
-        for part in 0..<header.parts { bytes += try node(Self.mapPartKey(header.set, part)) ?? [] }
+        for part in 0..<header.parts { bytes += try nodeMetadata(Self.mapPartKey(header.set, part)) ?? [] }
         guard bytes.count == header.bytes else {
             throw Self.corruptMapError("\(bytes.count) bytes instead of \(header.bytes)")
         }
@@ -66,7 +66,7 @@ extension NodeStorage {
     }
 
     private func loadMapHeader() throws -> MapHeader? {
-        guard let bytes = try node(Self.mapHeaderKey) else { return nil }
+        guard let bytes = try nodeMetadata(Self.mapHeaderKey) else { return nil }
         let header: MapHeader
         do {
             header = try JSONDecoder().decode(MapHeader.self, from: Data(bytes))

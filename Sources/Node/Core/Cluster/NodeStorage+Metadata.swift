@@ -28,16 +28,16 @@ extension NodeStorage {
         stored.leftBehind = try loadMetadata(LeftBehind.self, ClusterState.leftBehindMetadataKey)
         stored.lastServed = try loadMetadata(ClusterState.LastServed.self, ClusterState.lastServedMetadataKey)
         stored.peerMarks = try loadMetadata([JournalMark].self, PeerMarks.metadataName) ?? []
-        stored.history = try loadMetadata(JournalHistory.self, RollbackGuard.historyName) ?? JournalHistory()
-        stored.history.recordStart(boot: identity.boot, nonce: newIncarnation, journalPosition: durable)
-        stored.system = try SystemImage(from: self, isExpected: stored.map?.system != nil)
+        stored.journalHistory = try loadMetadata(JournalHistory.self, RollbackGuard.historyName) ?? JournalHistory()
+        stored.journalHistory.recordStart(boot: identity.boot, nonce: newIncarnation, journalPosition: durablePosition)
+        stored.systemImage = try SystemImage(from: self, isExpected: stored.map?.system != nil)
         saveNodeMetadata(ClusterState.identityMetadataKey, try Array(JSONEncoder.sortedKeys.encode(identity)))
         commit()
         return stored
     }
 
     private func loadMetadata<Value: Decodable>(_ type: Value.Type, _ name: String) throws(StorageError) -> Value? {
-        guard let bytes = try node(name) else { return nil }
+        guard let bytes = try nodeMetadata(name) else { return nil }
         do {
             return try JSONDecoder().decode(type, from: Data(bytes))
         } catch {
@@ -52,7 +52,7 @@ extension NodeStorage {
     /// Rejects data whose metadata is missing. Otherwise the node would mistake the data for a leftover and wipe it.
     /// - Throws: `.damaged`, and the backend's errors.
     func checkMetadata(partitions: Int) throws(StorageError) {
-        let hasIdentity = try node(ClusterState.identityMetadataKey) != nil
+        let hasIdentity = try nodeMetadata(ClusterState.identityMetadataKey) != nil
         let inconsistent = Set(inconsistentPartitions)
         for index in 0..<partitions {
             let store = PartitionStore(partition: PartitionID(UInt16(index)), storage: self)

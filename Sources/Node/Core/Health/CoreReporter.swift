@@ -21,7 +21,7 @@ struct CoreReporter {
         }
         return CoreReport(
             identity: cluster.identity, map: cluster.map, recoveryFence: cluster.fence,
-            durablePosition: storage.durable,
+            durablePosition: storage.durablePosition,
             failure: storage.failure, degradation: storage.degradationBesidesHang ?? outage,
             rejectionReason: cluster.controllerRejection, isRolledBack: cluster.isRolledBack,
             statistics: statistics, overlayBytes: storage.overlayBytes,
@@ -41,7 +41,7 @@ struct CoreReporter {
             systemLeadership: core.systemReplica.leadership,
             latency: storage.latency, backupScanCount: allReplicas.reduce(0) { $0 + $1.machine.activeBackups },
             quarantineFollowUp: core.integrityChecker.followUp, leftBehind: cluster.applicableDropEvidence,
-            servedBoot: cluster.lastServedBoot,
+            lastServedBoot: cluster.lastServedBoot,
             isServing: cluster.applicableDropEvidence?.wasServing ?? core.isServing,
             failedRequests: core.operations.outcomeMonitor.report(),
             unstablePeers: core.peers.flappingDetector.unstablePeers(now: core.context.now),
@@ -103,10 +103,12 @@ struct CoreReporter {
         return leading
     }
 
+    /// Returns the partitions whose leader is connected to this node, although its heartbeats do not reach the
+    /// controller.
     private static func partitionsWithSilentLeader(_ replicas: [LocalReplica], _ peers: Peers) -> [PartitionID] {
-        let leaders: [NodeID] = peers.silentNodes.filter(peers.connected.contains)
-        return leaders.isEmpty
-            ? [] : replicas.filter { $0.machine.leader.map(leaders.contains) == true }.map(\.partition)
+        let silentPeers: [NodeID] = peers.silentNodes.filter(peers.connected.contains)
+        return silentPeers.isEmpty
+            ? [] : replicas.filter { $0.machine.leader.map(silentPeers.contains) == true }.map(\.partition)
     }
 
     private static func counters(_ core: NodeCore) -> CoreCounters {
@@ -125,9 +127,9 @@ struct CoreReporter {
     private static func storageHealth(_ core: NodeCore) -> StorageHealth {
         let quarantined = core.integrityChecker.quarantined
         return StorageHealth(
-            syncMilliseconds: core.disk.monitor.syncMilliseconds,
-            flushMilliseconds: core.context.storage.flushStallMilliseconds,
-            isBufferFull: core.context.storage.isOverLimit,
+            syncWaitMilliseconds: core.disk.monitor.syncWaitMilliseconds,
+            hungFlushMilliseconds: core.context.storage.flushStallMilliseconds,
+            isBufferFull: core.context.storage.isOverOverlayLimit,
             corruption: CorruptionReport(
                 quarantined: quarantined, quarantines: core.integrityChecker.quarantineCount,
                 mismatches: core.replicas.all.reduce(0) { $0 + $1.machine.verificationMismatchCount }),

@@ -25,9 +25,10 @@ final class DiskMonitor {
     }
 
     /// How long the journal or the probe has been waiting for a sync.
-    var syncMilliseconds: UInt64 { max(stallDetector.stalledMilliseconds, probe?.pendingMilliseconds ?? 0) }
+    var syncWaitMilliseconds: UInt64 { max(stallDetector.stalledMilliseconds, probe?.pendingMilliseconds ?? 0) }
     var isJournalStalled: Bool { stallDetector.stalledMilliseconds > 0 }
 
+    /// Logs a warning if the disk space that is reserved for a full disk stays incomplete.
     func checkReserves(missingBytes: UInt64) {
         guard missingBytes > 0 else { return reserveWarningAt = nil }
         reserveWarningAt = reserveWarningAt ?? context.now + Self.reserveGraceMilliseconds
@@ -55,22 +56,24 @@ final class DiskMonitor {
 
     /// Detects and logs stalls. They must be polled, because they produce no storage event.
     func tick() {
-        if let hang = storage.hang { logDegradation(hang) }
-        if !isReaderThreadFailureLogged, let error = context.prefetcher.failure {
+        if let hang = storage.backendHangError { logDegradation(hang) }
+        if !isReaderThreadFailureLogged, let error = context.prefetcher.poolStartError {
             isReaderThreadFailureLogged = true
             context.logger.error(
                 "failed to start reader threads: slow reads will block the event loop until the node is restarted",
                 metadata: ["error": "\(error)"])
         }
-        probe?.tick(durable: storage.durable, now: context.now)
+        probe?.tick(durable: storage.durablePosition, now: context.now)
         guard storage.failure == nil, !storage.isJournalBlocked else { return stallDetector = JournalStallDetector() }
-        switch stallDetector.check(appended: storage.appended, durable: storage.durable, now: context.now) {
+        switch stallDetector.check(
+            appended: storage.appendedPosition, durable: storage.durablePosition, now: context.now)
+        {
         case nil:
             break
         case .began:
             context.logger.warning(
                 "journal sync stalled for more than a second: this node cannot acknowledge writes",
-                metadata: ["durable": "\(storage.durable)", "appended": "\(storage.appended)"])
+                metadata: ["durable": "\(storage.durablePosition)", "appended": "\(storage.appendedPosition)"])
         case .ended(let milliseconds):
             context.logger.notice("journal sync resumed", metadata: ["stalled_ms": "\(milliseconds)"])
         }

@@ -67,7 +67,8 @@ final class DiskState {
     /// the peers are omitted, because any peer is a better leader.
     func fullNodes() -> [NodeID] {
         let localNodeIfFull: [NodeID] = rejectsWrites ? [cluster.me] : []
-        guard !fullNoticeTimes.isEmpty, localNodeIfFull.isEmpty || storage.isDiskLow, !storage.isStuck else {
+        guard !fullNoticeTimes.isEmpty, localNodeIfFull.isEmpty || storage.isDiskLow, !storage.isBackendBlockingWrites
+        else {
             return localNodeIfFull
         }
         removeExpiredNotices()
@@ -79,7 +80,7 @@ final class DiskState {
         guard rejectsWrites else {
             lastNotice = nil
             if pauseNoteCount > 0, !isAnyDiskFull { pauseNoteCount = 0 }
-            return storage.isStuck
+            return storage.isBackendBlockingWrites
         }
         let takesRemovals = storage.spacePolicy(for: .max).acceptsRemoval(pendingTransactionBytes)
         if lastNotice.map({ context.now >= $0.sentAt + Self.noticeInterval || $0.takesRemovals != takesRemovals })
@@ -104,11 +105,12 @@ final class DiskState {
         let isReclaimNoteWrite = operation.storesOnlyReclaimNotes && supportsReclaimNotes && mayStoreReclaimNotes()
         var write = SpacePolicy.Write(
             operation.freesSpace
-                ? .deletes : isReclaimNoteWrite ? .reclaimNotes : operation.isRemoval ? .removals : .values,
+                ? .deletes : isReclaimNoteWrite ? .reclaimNotes : operation.putsOnlyRemoveData ? .removals : .values,
             bytes: operation.journalBytes)
         write.isBlockedByPeers =
             !fullNoticeTimes.isEmpty && !isReclaimNoteWrite && !fullPeersAccept(operation)
-            && lacksQuorumWithSpace(in: membership(), ignoring: write.kind == .removals ? peersAcceptingRemovals : [])
+            && lacksQuorumWithSpace(
+                in: membership(), assumingSpaceOn: write.kind == .removals ? peersAcceptingRemovals : [])
         var policy = policy(for: write.bytes)
         if write.kind == .removals, rejectsWrites {
             policy.space = storage.freeSpace
@@ -120,7 +122,7 @@ final class DiskState {
         } else {
             allowance.reset()
         }
-        let decision = policy.decide(asLeader: write)
+        let decision = policy.decideAsLeader(write: write)
         if isThrottled, decision == .accept { allowance.charge(operation, in: partition) }
         return decision == .full ? admitAsPause(operation) : decision
     }
@@ -132,7 +134,8 @@ final class DiskState {
             supportsReclaimNotes,
             pauseNoteCount < Self.maximumPauseNotes
         else { return .full }
-        let decision = policy(for: value.count).decide(asLeader: SpacePolicy.Write(.reclaimNotes, bytes: value.count))
+        let decision = policy(for: value.count).decideAsLeader(
+            write: SpacePolicy.Write(.reclaimNotes, bytes: value.count))
         if decision == .accept { pauseNoteCount += 1 }
         return decision
     }
@@ -140,7 +143,7 @@ final class DiskState {
     /// Whether there is no space to store the message's records. The sender resends such a message later.
     func isTooFull(for message: Message) -> Bool {
         guard let bytes = message.journalBytes else { return false }
-        let decision = policy(for: bytes).decide(asFollower: bytes)
+        let decision = policy(for: bytes).decideAsFollower(valueBytes: bytes)
         // No flush will free enough space, so the leader and the operator must be notified.
         if decision == .full, !storage.acceptsDeletesOnly { storage.recordOversizedWrite(of: bytes) }
         return decision != .accept
@@ -151,7 +154,7 @@ final class DiskState {
     func mustPostponeMove(_ message: Message, membership: @autoclosure () -> Membership?) -> Bool {
         switch message {
         case .copy, .copyAll:
-            return membership()?.withoutAddedMembers([cluster.me]) != nil
+            return membership()?.withoutFullAddedMembers([cluster.me]) != nil
                 && !storage.hasSpaceForMove(ofBytes: message.journalBytes ?? 0)
         default:
             return false
@@ -161,7 +164,7 @@ final class DiskState {
     /// Whether a follower has space for each of these records and for all of them together, by the rule of `isTooFull`.
     func hasSpace(for writes: [KeyRecord]) -> Bool {
         let bytes = writes.reduce(0) { $0 + max(1, $1.record.value?.count ?? 0) }
-        return storage.spacePolicy(for: bytes).decide(asFollower: bytes) == .accept
+        return storage.spacePolicy(for: bytes).decideAsFollower(valueBytes: bytes) == .accept
     }
 
     private func policy(for bytes: Int) -> SpacePolicy {
@@ -191,7 +194,7 @@ final class DiskState {
         measureSpace()
         return storage.spacePolicy(for: .max)
             .mayUseReserve(
-                bytes: max(bytes, message.estimatedBytes) + pendingTransactionBytes(before: message, in: partition))
+                bytes: max(bytes, message.estimatedBytes) + priorityTransactionBytes(over: message, in: partition))
     }
 
     /// The journal space needed for the writes of all transactions in progress.
@@ -200,7 +203,7 @@ final class DiskState {
     /// Returns the journal space needed for the writes of transactions in progress that take precedence over the
     /// message. Not all transactions take precedence: if the space does not suffice for all of them, some must still
     /// finish, so that deletes in their partitions can free space for the rest.
-    private func pendingTransactionBytes(before message: Message, in partition: PartitionID) -> Int {
+    private func priorityTransactionBytes(over message: Message, in partition: PartitionID) -> Int {
         guard case .accept(_, let record) = message, storage.unappliedWrites.contains(record.version, in: partition)
         else {
             return storage.unappliedWrites.bytes { other, _ in other != partition }
@@ -212,7 +215,7 @@ final class DiskState {
 
     private func measureSpace() {
         // The event loop must not wait for a disk that is slow to respond.
-        if monitor.syncMilliseconds < 100, !context.prefetcher.isSlow { storage.measureFreeSpace() }
+        if monitor.syncWaitMilliseconds < 100, !context.prefetcher.isSlow { storage.measureFreeSpace() }
     }
 
     private func removeExpiredNotices() {
@@ -228,7 +231,7 @@ final class DiskState {
 
     /// Whether the full disks of peers prevent a value from reaching a write quorum.
     /// - Parameter accepting: full peers that would store the value anyway.
-    func lacksQuorumWithSpace(in membership: Membership, ignoring accepting: Set<NodeID> = []) -> Bool {
+    func lacksQuorumWithSpace(in membership: Membership, assumingSpaceOn accepting: Set<NodeID> = []) -> Bool {
         removeExpiredNotices()
         guard let policy = cluster.map?.unsizedPolicy else { return false }
         let reachable = membership.everyone.filter { $0 == cluster.me || peers.connected.contains($0) }

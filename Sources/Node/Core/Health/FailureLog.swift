@@ -41,9 +41,10 @@ struct FailureLog {
     mutating func report(now: UInt64) -> [FailedRequests] {
         guard !series.isEmpty else { return [] }
         series = series.compactMapValues { entry in
-            let current: [PartitionID: UInt64] = entry.failingUntil.filter { now < $0.value }
-            guard !current.isEmpty || now < entry.lastFailedAt + Self.retention else { return nil }
-            return Series(firstStartedAt: entry.firstStartedAt, lastFailedAt: entry.lastFailedAt, failingUntil: current)
+            let failingUntil: [PartitionID: UInt64] = entry.failingUntil.filter { now < $0.value }
+            guard !failingUntil.isEmpty || now < entry.lastFailedAt + Self.retention else { return nil }
+            return Series(
+                firstStartedAt: entry.firstStartedAt, lastFailedAt: entry.lastFailedAt, failingUntil: failingUntil)
         }
         let all: [FailedRequests] = series.map { key, entry in
             FailedRequests(
@@ -54,6 +55,6 @@ struct FailureLog {
         func sortKey(_ entry: FailedRequests) -> (UInt64, NodeID, String, Int) {
             (entry.sinceLast, entry.node, entry.cause.rawValue, entry.isWrite ? 0 : 1)
         }
-        return Array(all.sorted { sortKey($0) < sortKey($1) }.prefix(FailedRequests.maximumSeries))
+        return Array(all.sorted { sortKey($0) < sortKey($1) }.prefix(FailedRequests.maximumSeriesCount))
     }
 }

@@ -89,8 +89,8 @@ final class OutcomeMonitor {
     private func record(_ blame: Blame, isWrite: Bool, in partition: PartitionID, begunAt: UInt64) {
         for node in blame.nodes {
             let cause: FailedRequests.Cause = blame.cause == .replica && node == cluster.me ? .storage : blame.cause
-            let source = FailureLog.SeriesKey(isWrite: isWrite, cause: cause, node: node)
-            log.record(source, in: partition, begunAt: begunAt, now: context.now)
+            let seriesKey = FailureLog.SeriesKey(isWrite: isWrite, cause: cause, node: node)
+            log.record(seriesKey, in: partition, begunAt: begunAt, now: context.now)
         }
     }
 
@@ -110,7 +110,7 @@ final class OutcomeMonitor {
             return pending.origin.assumesLocalLeader ? nil : blameMissingLeader(of: partition)
         case .rejected(.overloaded):
             guard !isRemote else { return nil }
-            if context.storage.isStuck { return (.storage, [cluster.me]) }
+            if context.storage.isBackendBlockingWrites { return (.storage, [cluster.me]) }
             return commitDelay(in: partition) >= Self.stalledCommitMilliseconds
                 ? blameAwaitedReplicas(in: partition) : nil
         case .rejected(.full), .rejected(.failed):

@@ -19,7 +19,9 @@ extension Operation {
 
     /// Whether the operation is a transaction whose puts only rewrite records to remove data from them, so that a full
     /// disk may accept it.
-    var isRemoval: Bool { if case .transaction(let transaction) = self { transaction.isRemoval } else { false } }
+    var putsOnlyRemoveData: Bool {
+        if case .transaction(let transaction) = self { transaction.putsOnlyRemoveData } else { false }
+    }
 
     /// Whether the operation is a transaction that stores nothing but `ReclaimNote`s: small records that list data to
     /// be deleted, which a full disk accepts like deletes.

@@ -8,9 +8,9 @@ struct StorageHealth: Sendable {
     private static let maximumListedPartitions = 8
 
     /// How long the journal or the disk probe has been waiting for a sync.
-    var syncMilliseconds: UInt64 = 0
+    var syncWaitMilliseconds: UInt64 = 0
     /// How long the backend has been writing a batch that has exceeded its timeout; `nil` if there is no such batch.
-    var flushMilliseconds: UInt64?
+    var hungFlushMilliseconds: UInt64?
     /// How long the core's event loop has been blocked; `nil` if it is responsive. See `CoreWatchdog`.
     var blockedMilliseconds: UInt64?
     var isBufferFull = false
@@ -18,14 +18,16 @@ struct StorageHealth: Sendable {
     /// Whether a replica that is quarantined here can be rebuilt, because a connected peer leads its partition.
     var isRebuilding = false
 
-    var longestStallMilliseconds: UInt64 { max(syncMilliseconds, flushMilliseconds ?? 0, blockedMilliseconds ?? 0) }
+    var longestStallMilliseconds: UInt64 {
+        max(syncWaitMilliseconds, hungFlushMilliseconds ?? 0, blockedMilliseconds ?? 0)
+    }
 
     /// Whether the storage allows the node to report itself ready. The node stays ready with a quarantined replica if
     /// no peer leads that partition: no other node could serve the partition, and removing this node from a load
     /// balancer could make the intact keys unavailable too.
     var isReady: Bool {
-        blockedMilliseconds == nil && syncMilliseconds < Self.stallMilliseconds && !isRebuilding
-            && (flushMilliseconds == nil || !isBufferFull)
+        blockedMilliseconds == nil && syncWaitMilliseconds < Self.stallMilliseconds && !isRebuilding
+            && (hungFlushMilliseconds == nil || !isBufferFull)
     }
 
     /// The active conditions, most severe first.
@@ -35,11 +37,12 @@ struct StorageHealth: Sendable {
             let message = "event loop blocked for \(time / 1_000) s, probably in a backend read: check the disk"
             conditions.append(NodeCondition(.eventLoopBlocked, message, milliseconds: time))
         }
-        if syncMilliseconds >= Self.stallMilliseconds {
-            let message = "disk sync hung for \(syncMilliseconds / 1_000) s, so it cannot store writes: check the disk"
-            conditions.append(NodeCondition(.diskStalled, message, milliseconds: syncMilliseconds))
+        if syncWaitMilliseconds >= Self.stallMilliseconds {
+            let message =
+                "disk sync hung for \(syncWaitMilliseconds / 1_000) s, so it cannot store writes: check the disk"
+            conditions.append(NodeCondition(.diskStalled, message, milliseconds: syncWaitMilliseconds))
         }
-        if let time = flushMilliseconds {
+        if let time = hungFlushMilliseconds {
             let message =
                 "backend flush hung for \(time / 1_000) s: check the disk, and whether another program holds a lock on "
                 + "the backend's files"

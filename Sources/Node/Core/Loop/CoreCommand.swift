@@ -9,6 +9,7 @@ enum CoreCommand: Sendable {
     case operation(PartitionID, Operation, deadline: UInt64, completion: @Sendable (OperationResult) -> Void)
     /// A request to another node, or to this one. `completion` receives `nil` if no reply arrives in time.
     case sendRequest(NodeID, PeerRequest, deadline: UInt64, completion: @Sendable (PeerReply?) -> Void)
+    /// Reads the key from this node's replica, without consulting the leader.
     case read(PartitionID, Key, completion: @Sendable (Result<Record?, StorageError>) -> Void)
     case listLocally(ListRequest, completion: @Sendable (ListReply) -> Void)
     case peer(PeerEvent)
@@ -76,7 +77,7 @@ struct CoreReport: Sendable {
     /// The evidence that a cluster recovery has dropped this node, if any.
     var leftBehind: LeftBehind?
     /// The number of the latest boot (start of this node) in which one of the node's partitions had a leader.
-    var servedBoot: UInt64?
+    var lastServedBoot: UInt64?
     /// Whether the node and its peers can commit writes to at least one of its partitions. If a cluster recovery has
     /// dropped the node, this is whether they could at that time.
     var isServing = false

@@ -14,6 +14,7 @@ import NIOCore
 ///
 /// `@unchecked Sendable`: the mutable properties are accessed only on `loop`'s thread.
 final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
+    /// How much time the core may spend in turns before the next `pause`.
     private static let workBetweenPauses: TimeAmount = .milliseconds(20)
     private static let pauseDuration: TimeAmount = .microseconds(100)
     /// The loop counts as idle if a newly queued task starts within this time, because then no other work was queued
@@ -67,7 +68,7 @@ final class CoreLoop: NIOScheduledCallbackHandler, @unchecked Sendable {
         let began: NIODeadline = loop.now
         mailbox.take(core.turn)
         workSincePause += loop.now - began
-        guard core.isStopped else { return core.watchers.hasBacklog ? pause() : scheduleTurn(of: core) }
+        guard core.isStopped else { return core.watchers.hasPendingWatchers ? pause() : scheduleTurn(of: core) }
         core.turn(mailbox.close())
         self.core = nil
     }

@@ -12,7 +12,7 @@ import Logging
 /// batch.
 final class NodeCore {
     private static let machineTickMilliseconds: UInt64 = 50
-    private static let busyTurnMilliseconds: UInt64 = 10
+    private static let busyTurnIntervalMilliseconds: UInt64 = 10
 
     // Each of these components refers only to the components that are declared before it.
     let context: CoreContext
@@ -43,8 +43,8 @@ final class NodeCore {
     ///   partition move, so that the next heartbeat is sent early.
     init(
         settings: NodeSettings, storage: NodeStorage, stored: ClusterState.Stored, links: any PeerLinks, logger: Logger,
-        clock: NodeClock = .system, diskProbe: DiskProbe? = nil, board: SystemStatusBoard? = nil,
-        mailbox: ApplicationWorker.Mailbox? = nil, watchInbox: WatchInbox = WatchInbox(),
+        clock: NodeClock = .system, diskProbe: DiskProbe? = nil, statusBoard: SystemStatusBoard? = nil,
+        applicationMailbox: ApplicationWorker.Mailbox? = nil, watchInbox: WatchInbox = WatchInbox(),
         requestHeartbeat: @escaping @Sendable () -> Void = {}
     ) {
         context = CoreContext(settings: settings, storage: storage, logger: logger, clock: clock)
@@ -53,7 +53,8 @@ final class NodeCore {
         rollbackGuard = RollbackGuard(stored, context: context, cluster: cluster, peers: peers)
         disk = DiskState(context: context, cluster: cluster, peers: peers, probe: diskProbe)
         systemReplica = SystemReplica(
-            stored.system, statusBoard: board ?? SystemStatusBoard(map: stored.map, clock: clock), context: context,
+            stored.systemImage, statusBoard: statusBoard ?? SystemStatusBoard(map: stored.map, clock: clock),
+            context: context,
             cluster: cluster, peers: peers, requestHeartbeat: requestHeartbeat)
         replicas = Replicas(context: context, cluster: cluster, peers: peers)
         inbox = PeerInbox(
@@ -66,7 +67,7 @@ final class NodeCore {
         reads = LocalReads(
             context: context, replicas: replicas, operations: operations, integrityChecker: integrityChecker)
         applications = Applications(
-            context: context, replicas: replicas, operations: operations, reads: reads, mailbox: mailbox)
+            context: context, replicas: replicas, operations: operations, reads: reads, mailbox: applicationMailbox)
         applicationCalls = ApplicationCalls(
             context: context, cluster: cluster, peers: peers, operations: operations, applications: applications)
         peerRequests = PeerRequests(
@@ -80,10 +81,10 @@ final class NodeCore {
         repairLimiter = RepairLimiter(partitions: settings.partitions)
         replicas.start(
             Replicas.Observers(
-                reply: { [unowned operations] in operations.finish($0, $1) },
-                status: { [unowned self] in if handleStatusChange(of: $0) { requestHeartbeat() } },
-                changes: { [unowned peerRequests] in peerRequests.recordChanges(in: $0) },
-                broadcast: systemReplica.handleBroadcast))
+                onReply: { [unowned operations] in operations.finish($0, $1) },
+                onStatusChange: { [unowned self] in if handleStatusChange(of: $0) { requestHeartbeat() } },
+                onWatchEvents: { [unowned peerRequests] in peerRequests.recordChanges(in: $0) },
+                onStepAll: systemReplica.handleBroadcast))
     }
 
     // MARK: - Turns
@@ -101,8 +102,8 @@ final class NodeCore {
         if now >= lastMachineTickAt + Self.machineTickMilliseconds { tickMachines() }
         if now >= lastDeadlineCheckAt + 20 {
             lastDeadlineCheckAt = now
-            operations.expireOverdue()
-            peerRequests.expireOverdue()
+            operations.timeOutOverdue()
+            peerRequests.timeOutOverdue()
             // A prefetch whose backend read hangs produces no event, so its timeout has to be polled.
             resumePrefetched()
         }
@@ -110,7 +111,7 @@ final class NodeCore {
         replicas.timeOutUnconnectedPeers()
         operations.retryWaiting()
         integrityChecker.advance(hasNoClientLoad: operations.hasNoClientLoad)
-        shutdown.advance(awaitsController: systemReplica.awaitsSuccessor)
+        shutdown.advance(awaitsNewController: systemReplica.awaitsSuccessor)
         context.storage.tick(nowMilliseconds: now)
         replicas.update(isDiskFull: disk.announceIfFull())
         replicas.update(fullNodes: disk.fullNodes())
@@ -118,7 +119,7 @@ final class NodeCore {
         systemReplica.endTurn()
         watchers.runTurn()
         peerRequests.respondToWatchPolls()
-        replicas.commit()
+        replicas.submitToJournal()
         peers.flush()
     }
 
@@ -141,7 +142,7 @@ final class NodeCore {
         guard operations.hasNoClientLoad, operations.count == 0, integrityChecker.isIdle, !shutdown.hasBegun,
             !applications.hasNewOutcomes,
             context.storage.overlayBytes == 0
-        else { return Self.busyTurnMilliseconds }
+        else { return Self.busyTurnIntervalMilliseconds }
         return Self.machineTickMilliseconds - min(context.now - lastMachineTickAt, Self.machineTickMilliseconds)
     }
 
@@ -259,7 +260,7 @@ final class NodeCore {
     private func handle(_ event: PeerEvent) {
         switch event {
         case .connected(let node):
-            if case let delay = peers.connect(node, now: context.now), delay > 0 {
+            if case let delay = peers.recordConnection(node, now: context.now), delay > 0 {
                 context.logger.warning(
                     "peer is flapping: leadership transfer to it is delayed",
                     metadata: ["kv.peer": "\(cluster.name(of: node) ?? node.description)", "delay_ms": "\(delay)"])
@@ -269,12 +270,12 @@ final class NodeCore {
             shutdown.publishStoppingNodes()
             if shutdown.hasBegun { peers.post(PeerNotice.leaving.message, to: node) }
         case .disconnected(let node):
-            let wasLeaving = peers.stoppingNodes.contains(node)
-            peers.disconnect(node, isStopping: shutdown.hasBegun, now: context.now)
+            let wasStopping = peers.stoppingNodes.contains(node)
+            peers.recordDisconnection(node, isThisNodeStopping: shutdown.hasBegun, now: context.now)
             inbox.discard(from: node)
             replicas.peerDisconnected(node)
             operations.peerDisconnected(node)
-            peerRequests.peerDisconnected(node, wasLeaving: wasLeaving)
+            peerRequests.peerDisconnected(node, wasStopping: wasStopping)
             shutdown.publishStoppingNodes()
         case .received(let node, let messages):
             for message in messages { receive(message, from: node) }
@@ -300,7 +301,7 @@ final class NodeCore {
             guard let notice = PeerNotice(reply) else { return }
             guard notice != .diskFull else { return disk.recordFullPeer(node) }
             guard notice != .acceptsRemovals else { return disk.recordPeerAcceptsRemovals(node) }
-            peers.recordStopping(node, hasFinished: notice == .rejectsOperations)
+            peers.recordStopping(node, rejectsOperations: notice == .rejectsOperations)
             shutdown.publishStoppingNodes()
         case .reply(let id, let reply):
             peerRequests.receive(reply, id: id, from: node)

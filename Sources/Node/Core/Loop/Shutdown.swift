@@ -61,12 +61,12 @@ final class Shutdown {
     }
 
     /// Calls the completions of the shutdown phases that have finished or timed out.
-    /// - Parameter awaitsController: whether the embedded controller has yet to start on another node.
-    func advance(awaitsController: @autoclosure () -> Bool) {
+    /// - Parameter awaitsNewController: whether the embedded controller has yet to start on another node.
+    func advance(awaitsNewController: @autoclosure () -> Bool) {
         guard let begunAt, case let now = context.now, now >= checkedAt + Self.checkInterval else { return }
         checkedAt = now
         let hasTimedOut = now >= begunAt + Self.transferTimeout
-        if !transferCompletions.isEmpty, hasTimedOut || mayStopNow && !awaitsController() {
+        if !transferCompletions.isEmpty, hasTimedOut || mayStopNow && !awaitsNewController() {
             if hasTimedOut {
                 context.logger.warning("leadership transfer timed out: requests may fail during the shutdown")
             }
@@ -76,7 +76,7 @@ final class Shutdown {
         }
         // Expire the operations that are still waiting for a leader: the HTTP server cannot close until they finish,
         // and their clients can use other nodes.
-        if let transferEndedAt, now >= transferEndedAt + Self.drainTimeout { operations.expireWaiting() }
+        if let transferEndedAt, now >= transferEndedAt + Self.drainTimeout { operations.timeOutWaiting() }
         if !drainCompletions.isEmpty, let drainBegunAt, operations.count == 0 || now >= drainBegunAt + Self.drainTimeout
         {
             replicas.stepAll(.resign)

@@ -37,6 +37,7 @@ package final class SteppedNode {
 
     package var hasUnflushedWrites: Bool { core.context.storage.overlayBytes > 0 }
 
+    /// Whether this node leads the partition and has learned the chosen record of every key.
     package func isSyncedLeader(_ partition: PartitionID) -> Bool { core.replicas[partition]?.machine.isSynced == true }
 
     /// Runs one turn of the core, then writes the journal and runs any flush that is due.

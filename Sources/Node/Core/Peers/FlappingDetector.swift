@@ -7,6 +7,7 @@ struct FlappingDetector {
     /// A link's count of disconnections is reset after this long without a disconnection.
     private static let resetMilliseconds: UInt64 = 6_000
 
+    /// For each peer, the number of recent disconnections and the time of the last one.
     private var disconnections: [NodeID: (count: Int, at: UInt64)] = [:]
 
     mutating func recordDisconnection(_ peer: NodeID, now: UInt64) {

@@ -62,14 +62,14 @@ final class PeerRequests {
         operations.finish(id, outcome, from: node)
     }
 
-    func expireOverdue() {
+    func timeOutOverdue() {
         pendingRequests.expire(now: context.now)
-        applicationCalls.expireOverdue()
+        applicationCalls.timeOutOverdue()
     }
 
-    func peerDisconnected(_ peer: NodeID, wasLeaving: Bool) {
+    func peerDisconnected(_ peer: NodeID, wasStopping: Bool) {
         pendingRequests.peerDisconnected(peer)
-        applicationCalls.peerDisconnected(peer, wasLeaving: wasLeaving)
+        applicationCalls.peerDisconnected(peer, wasStopping: wasStopping)
     }
 
     func stop() {
@@ -80,6 +80,7 @@ final class PeerRequests {
 
     // MARK: Serving
 
+    /// Handles a request from a peer.
     func serve(_ request: PeerRequest, id: UInt64, from node: NodeID) {
         switch request {
         case .operation(let partition, let operation, let timeout):
@@ -129,6 +130,7 @@ final class PeerRequests {
         operations.begin(partition, operation, deadline: context.now + UInt64(timeout), from: origin)
     }
 
+    /// Computes the reply to a request from a peer or from this node, and passes it to `completion`.
     private func respond(
         _ request: PeerRequest, deadline: UInt64, completion: @escaping @Sendable (PeerReply?) -> Void
     ) {

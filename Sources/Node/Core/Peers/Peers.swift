@@ -20,7 +20,7 @@ final class Peers {
     /// Peers that are shutting down.
     private(set) var stoppingNodes: Set<NodeID> = []
     /// The peers that are shutting down and no longer accept operations.
-    private var finishedNodes: Set<NodeID> = []
+    private var nodesRejectingOperations: Set<NodeID> = []
     private var disconnectedAt: [NodeID: UInt64] = [:]
     private(set) var flappingDetector = FlappingDetector()
     private var backoff = LeadershipBackoff()
@@ -44,37 +44,37 @@ final class Peers {
     }
 
     /// Records that the peer has connected. Returns how many milliseconds leadership transfers to the peer are delayed.
-    func connect(_ node: NodeID, now: UInt64) -> UInt64 {
+    func recordConnection(_ node: NodeID, now: UInt64) -> UInt64 {
         connected.insert(node)
         stoppingNodes.remove(node)
-        finishedNodes.remove(node)
+        nodesRejectingOperations.remove(node)
         disconnectedAt[node] = nil
         return backoff.recordConnection(node, now: now)
     }
 
     /// Records that the peer has disconnected.
-    /// - Parameter isStopping: whether this node is shutting down. If so, a stopping peer stays in `stoppingNodes`, so
-    ///   that this node does not wait for peers that are stopping at the same time.
-    func disconnect(_ node: NodeID, isStopping: Bool, now: UInt64) {
+    /// - Parameter isThisNodeStopping: whether this node is shutting down. If so, a stopping peer stays in
+    ///   `stoppingNodes`, so that this node does not wait for peers that are stopping at the same time.
+    func recordDisconnection(_ node: NodeID, isThisNodeStopping: Bool, now: UInt64) {
         connected.remove(node)
         flappingDetector.recordDisconnection(node, now: now)
         outbox.removeAll { $0.node == node && $0.messages.isEmpty }
         backoff.recordDisconnection(node, isClean: stoppingNodes.contains(node), now: now)
         // If this node has lost all its peers, the fault is probably here, so the peers are not penalized.
         if connected.isEmpty { backoff.reset() }
-        finishedNodes.remove(node)
-        if !isStopping { stoppingNodes.remove(node) }
+        nodesRejectingOperations.remove(node)
+        if !isThisNodeStopping { stoppingNodes.remove(node) }
         disconnectedAt = disconnectedAt.filter { now < $0.value + Self.restartGraceMilliseconds }
         disconnectedAt[node] = now
     }
 
-    func recordStopping(_ node: NodeID, hasFinished: Bool) {
+    func recordStopping(_ node: NodeID, rejectsOperations: Bool) {
         stoppingNodes.insert(node)
-        if hasFinished { finishedNodes.insert(node) }
+        if rejectsOperations { nodesRejectingOperations.insert(node) }
     }
 
     /// Whether the node accepts operations.
-    func acceptsOperations(_ node: NodeID) -> Bool { !finishedNodes.contains(node) }
+    func acceptsOperations(_ node: NodeID) -> Bool { !nodesRejectingOperations.contains(node) }
 
     func mayBeRestarting(_ node: NodeID, now: UInt64) -> Bool {
         !stoppingNodes.contains(node) && disconnectedAt[node].map { now < $0 + Self.restartGraceMilliseconds } == true
@@ -86,6 +86,7 @@ final class Peers {
 
     // MARK: Sending
 
+    /// Queues a message, which `flush` sends at the end of the turn.
     func post(_ message: consuming PeerMessage, to node: NodeID) {
         let index: Int = outbox.firstIndex { $0.node == node } ?? outbox.count
         if index == outbox.count { outbox.append(Batch(node: node)) }
@@ -108,6 +109,6 @@ final class Peers {
     /// Returns a description of each violated invariant. Call it at the end of a turn.
     func checkInvariants() -> [String] {
         (outbox.allSatisfy(\.messages.isEmpty) ? [] : ["messages are left in the outbox"])
-            + (finishedNodes.isSubset(of: stoppingNodes) ? [] : ["a peer has finished without leaving"])
+            + (nodesRejectingOperations.isSubset(of: stoppingNodes) ? [] : ["a peer has finished without leaving"])
     }
 }

@@ -25,10 +25,13 @@ final class IntegrityChecker {
     /// Handles a record in the backend that failed verification. If this node would still serve the record, its version
     /// is treated as unknown from now on. If this node is a follower, the leader notices the unknown version when it
     /// compares digests. If this node is the leader, it queries its followers for the record immediately.
-    /// - Parameter isCurrent: whether the error occurred in this turn, so that the record cannot have been replaced
-    ///   since.
-    func handleCorruptRecord(_ partition: PartitionID, _ key: Key, _ error: StorageError, isCurrent: Bool = false) {
-        guard let replica = replicas[partition], replica.machine.isMember, isCurrent || isCorruptNow(partition, key)
+    /// - Parameter wasFoundInThisTurn: whether the error occurred in this turn, so that the record cannot have been
+    ///   replaced since.
+    func handleCorruptRecord(
+        _ partition: PartitionID, _ key: Key, _ error: StorageError, wasFoundInThisTurn: Bool = false
+    ) {
+        guard let replica = replicas[partition], replica.machine.isMember,
+            wasFoundInThisTurn || isCorruptNow(partition, key)
         else { return }
         if replica.markCorrupt(key) {
             corruptRecordCount += 1

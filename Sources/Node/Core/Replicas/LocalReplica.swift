@@ -34,10 +34,12 @@ final class LocalReplica {
         machine.changes(after: version, prefix: prefix, limit: limit, now: now, store: turn.store)
     }
 
-    func backUp(_ request: BackupRequest, newScanBytes: Int?, now: UInt64, wall: UInt64) -> (
+    /// Starts or continues a backup scan. `newScanBytes` is the memory limit for a new scan, or `nil` if none may
+    /// begin. The result includes the key of a corrupt record that blocks the scan, if any.
+    func backUp(_ request: BackupRequest, newScanBytes: Int?, now: UInt64, wallTime: UInt64) -> (
         reply: BackupReply, corrupt: Key?
     ) {
-        machine.backUp(request, newScanBytes: newScanBytes, now: now, wall: wall, store: turn.store)
+        machine.backUp(request, newScanBytes: newScanBytes, now: now, wallTime: wallTime, store: turn.store)
     }
 
     /// Drops the backup scan that has this rank (priority).
@@ -45,9 +47,11 @@ final class LocalReplica {
     func setVerifiesReads(_ isEnabled: Bool) { machine.verifiesReads = isEnabled }
     /// Sets whether this replica, when it leads, may send `Message.apply` to its followers.
     func setSendsApply(_ isEnabled: Bool) { machine.sendsApply = isEnabled }
+    /// Sets the nodes whose disks are full.
     func update(fullNodes: [NodeID]) { machine.fullNodes = fullNodes }
     /// While `isDelayed` is set, a leader that plans to step down does not do so before its step-down deadline.
     func delayStepDown(_ isDelayed: Bool) { machine.delayStepDown(isDelayed) }
+    /// Sets whether a leader's change log, which watches read, is passed on to the next leader.
     func setTransfersChangeLogs(_ isEnabled: Bool) { machine.transfersChangeLogs = isEnabled }
 
     /// Marks the key's record as corrupt. Returns whether the key was newly marked.

@@ -36,7 +36,7 @@ struct PartitionStore: ReplicaStore {
         self.partition = partition
         self.storage = storage
         do {
-            quarantine = try storage.node(quarantineName).map {
+            quarantine = try storage.nodeMetadata(quarantineMetadataName).map {
                 Version(String(decoding: $0, as: UTF8.self)) ?? highestVersion
             }
         } catch {
@@ -47,12 +47,12 @@ struct PartitionStore: ReplicaStore {
 
     /// The name of the node metadata entry that stores the partition's quarantine, as a version in text form. Older
     /// releases ignore the entry.
-    static func quarantineName(of partition: PartitionID) -> String { "quarantine_\(partition)" }
-    private var quarantineName: String { Self.quarantineName(of: partition) }
+    static func quarantineMetadataName(of partition: PartitionID) -> String { "quarantine_\(partition)" }
+    private var quarantineMetadataName: String { Self.quarantineMetadataName(of: partition) }
 
     var state: PartitionState { storage.state(of: partition) }
-    var highestVersion: Version { storage.newest(of: partition) }
-    var isStateDurable: Bool { storage.durable >= savedStatePosition }
+    var highestVersion: Version { storage.highestVersion(of: partition) }
+    var isStateDurable: Bool { storage.durablePosition >= savedStatePosition }
     var digest: PartitionDigest {
         var digest = storage.digest(of: partition)
         // The digest is a sum, so the order of the keys does not matter.
@@ -134,14 +134,14 @@ struct PartitionStore: ReplicaStore {
 
     mutating func save(_ state: PartitionState) {
         storage.save(partition, state)
-        savedStatePosition = storage.appended
+        savedStatePosition = storage.appendedPosition
     }
 
     mutating func save(_ register: Register) { storage.save(partition, register) }
 
     mutating func save(quarantine: Version?) {
         self.quarantine = quarantine
-        storage.saveNodeMetadata(quarantineName, quarantine.map { Array($0.description.utf8) })
+        storage.saveNodeMetadata(quarantineMetadataName, quarantine.map { Array($0.description.utf8) })
     }
 
     /// Recomputes the digest from the remaining records, which erases the evidence that records were lost.
@@ -156,7 +156,7 @@ struct PartitionStore: ReplicaStore {
     mutating func wipe() {
         corruptKeys.removeAll()
         storage.wipe(partition, keeping: state)
-        savedStatePosition = storage.appended
+        savedStatePosition = storage.appendedPosition
     }
 
     func lastChanges(limit: Int) -> [RecentVersions.Entry] {
@@ -164,7 +164,11 @@ struct PartitionStore: ReplicaStore {
         return versions.suffix(limit).map { RecentVersions.Entry(key: $0.key, version: $0.version) }
     }
 
-    var hasTimeForScans: Bool { budget.hasTime && storage.prefetcher.queuedScanCount < Self.maximumDeferrableScans }
+    /// Whether background scans are within their share of the core's time, and the scan queue is not full.
+    var hasTimeForScans: Bool {
+        budget.isWithinShare && storage.prefetcher.queuedScanCount < Self.maximumDeferrableScans
+    }
+    /// Whether background work may continue in this turn of the event loop.
     var hasTimeInTurn: Bool { budget.hasTimeInTurn() }
     var isPrefetching: Bool { storage.prefetcher.hasMisses }
     var awaitsFlush: Bool { storage.isFarOverUnflushedLimit }
@@ -177,6 +181,8 @@ struct PartitionStore: ReplicaStore {
                 <= storage.freeSpace?.journalBytesForValues ?? 0
     }
 
+    /// Returns whether the key can be read without waiting for a slow backend, and starts to fetch it if not. `value`
+    /// selects the whole record instead of only its version.
     func prefetch(_ key: Key, value: Bool) -> Bool { storage.prefetch(partition, key, value: value, lane: .bulk) }
 
     func versions(after: Key?, through last: Key?, limit: Int) -> LookupResult<WalkPage> {
@@ -190,10 +196,10 @@ struct PartitionStore: ReplicaStore {
                     ScanRequest(
                         partition: partition, after: page.next, limit: max(16, limit - page.entries.count),
                         values: false))
-                guard let (entries, reach) = step else { return .unreadable }
+                guard let (entries, resumeAfter) = step else { return .unreadable }
                 page.entries += entries.map { WalkPage.Entry(key: $0.key, version: $0.record?.version ?? .zero) }
-                page.next = reach
-                guard let reach, page.entries.count < limit, last.map({ reach < $0 }) ?? true else {
+                page.next = resumeAfter
+                guard let resumeAfter, page.entries.count < limit, last.map({ resumeAfter < $0 }) ?? true else {
                     return .found(page)
                 }
             } catch {
@@ -219,7 +225,7 @@ struct PartitionStore: ReplicaStore {
         let request = ScanRequest(partition: partition, after: after, limit: limit, values: false)
         let began = budget.now
         defer { budget.charge(since: began) }
-        let page: (entries: [ScanPage.Entry], reach: Key?)
+        let page: (entries: [ScanPage.Entry], resumeAfter: Key?)
         do {
             guard let ready = try storage.scanStepIfReady(request) else { return nil }
             page = ready
@@ -230,6 +236,6 @@ struct PartitionStore: ReplicaStore {
             guard let record = entry.record, record.isTombstone, !corruptKeys.contains(entry.key) else { return nil }
             return WalkPage.Entry(key: entry.key, version: record.version)
         }
-        return WalkPage(entries: entries, next: page.reach)
+        return WalkPage(entries: entries, next: page.resumeAfter)
     }
 }

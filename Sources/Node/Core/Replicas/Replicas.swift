@@ -10,11 +10,12 @@ import Logging
 final class Replicas {
     /// The callbacks for the state machines' output other than messages. None of them may step a state machine.
     struct Observers {
-        var reply: (UInt64, Outcome) -> Void = { _, _ in }
-        var status: (LocalReplica) -> Void = { _ in }
-        var changes: (PartitionID) -> Void = { _ in }
+        /// Called with an operation's ID and outcome.
+        var onReply: (UInt64, Outcome) -> Void = { _, _ in }
+        var onStatusChange: (LocalReplica) -> Void = { _ in }
+        var onWatchEvents: (PartitionID) -> Void = { _ in }
         /// Called with each input of `stepAll`, so that the system partition receives it too.
-        var broadcast: (Input) -> Void = { _ in }
+        var onStepAll: (Input) -> Void = { _ in }
     }
 
     private struct LoopbackMessage {
@@ -25,9 +26,10 @@ final class Replicas {
     /// How long to wait for a first connection to a peer. A link that never existed cannot break, so without this
     /// timeout a leader would rely on a peer that died before this node started.
     private static let firstConnectionTimeout: UInt64 = 1_000
-    /// The maximum length of `continuations`. Further steps can be dropped, because state machines also retry on their
+    /// The maximum length of `deferredSteps`. Further steps can be dropped, because state machines also retry on their
     /// timers.
-    private static let maximumContinuations = 8_192
+    private static let maximumDeferredSteps = 8_192
+    /// How many times a message is delivered at most while its scan waits for a prefetch.
     private static let maximumAttempts = 4
 
     let traces = WriteTraces()
@@ -45,7 +47,7 @@ final class Replicas {
     /// The partitions whose state machines were stepped in this turn, and that `endTurn` has not handled yet.
     private var steppedIndices: [Int] = []
     private var wasStepped: [Bool]
-    private var gate = DurabilityGate()
+    private var durabilityGate = DurabilityGate()
     private var syncDelay = SyncDelay()
     /// Messages from this node to itself, delivered within the same turn.
     private var loopback: [LoopbackMessage] = []
@@ -54,9 +56,10 @@ final class Replicas {
     private var delivering: [LoopbackMessage] = []
     /// The steps that are waiting for a prefetch instead of blocking on a slow read. Each continues when its reads have
     /// finished.
-    private var continuations = PrefetchQueue<(partition: PartitionID, input: Input, attempt: Int)>()
+    private var deferredSteps = PrefetchQueue<(partition: PartitionID, input: Input, attempt: Int)>()
     private var firstConnectionDeadline: UInt64?
     private var isDiskFull = false
+    /// The nodes whose disks are full.
     private var fullNodes: [NodeID] = []
     private var stoppingNodes: [NodeID] = []
 
@@ -77,7 +80,7 @@ final class Replicas {
 
     var all: [LocalReplica] { replicasByPartition.compactMap { $0 } }
     var partitions: [PartitionID] { replicasByPartition.indices.map { PartitionID(UInt16($0)) } }
-    var droppedAcknowledgements: UInt64 { gate.droppedCount }
+    var droppedAcknowledgements: UInt64 { durabilityGate.droppedCount }
 
     // MARK: Membership
 
@@ -118,9 +121,9 @@ final class Replicas {
             }
             storage.wipe(partition, keeping: .empty)
         }
-        gate.dropMessages()
+        durabilityGate.dropMessages()
         loopback.removeAll()
-        continuations = PrefetchQueue()
+        deferredSteps = PrefetchQueue()
     }
 
     func update(isDiskFull: Bool) {
@@ -143,7 +146,7 @@ final class Replicas {
 
     func peerDisconnected(_ peer: NodeID) {
         // Drop the peer's queued messages: delivering one later would make the peer look alive and delay the election.
-        continuations.removeAll { if case .message(peer, _, _) = $0.input { true } else { false } }
+        deferredSteps.removeAll { if case .message(peer, _, _) = $0.input { true } else { false } }
         stepAll(.peerLost(peer))
     }
 
@@ -178,7 +181,7 @@ final class Replicas {
         machine.fullNodes = fullNodes
         let replica = LocalReplica(machine: machine, store: store)
         replicasByPartition[index] = replica
-        observers.status(replica)
+        observers.onStatusChange(replica)
         if isDiskFull { step(partition, .disk(isFull: true)) }
         if !stoppingNodes.isEmpty { step(partition, .leaving(stoppingNodes)) }
         if firstConnectionDeadline == nil {
@@ -195,7 +198,7 @@ final class Replicas {
     func step(_ partition: PartitionID, _ input: Input, attempt: Int = 1) {
         guard let replica = self[partition] ?? createReplica(partition) else { return }
         if !traces.isEmpty { traces.recordAcknowledgement(partition, input) }
-        run(replica, input)
+        stepMachine(replica, input)
         if context.prefetcher.hasMisses { continueLater(partition, input, attempt: attempt) }
         let index = Int(partition.rawValue)
         if !wasStepped[index] {
@@ -206,18 +209,18 @@ final class Replicas {
 
     func stepAll(_ input: Input) {
         for replica in all { step(replica.partition, input) }
-        observers.broadcast(input)
+        observers.onStepAll(input)
     }
 
     /// Runs the replica's integrity check on one page. Returns the reads that have to finish first, if any.
     func checkIntegrity(_ replica: LocalReplica) -> [Fetch] {
-        run(replica, .continueIntegrityCheck)
+        stepMachine(replica, .continueIntegrityCheck)
         return context.prefetcher.takeMisses()
     }
 
     func resumePrefetched() {
         var resumed: Set<PartitionID> = []
-        for (partition, input, attempt) in continuations.takeReady() where cluster.rejectionReason == nil {
+        for (partition, input, attempt) in deferredSteps.takeReady() where cluster.rejectionReason == nil {
             if case .message = input { step(partition, input, attempt: attempt) }
             if resumed.insert(partition).inserted { step(partition, .prefetched) }
         }
@@ -227,36 +230,38 @@ final class Replicas {
     /// could not be served is simply delivered again.
     private func continueLater(_ partition: PartitionID, _ input: Input, attempt: Int) {
         let fetches = context.prefetcher.takeMisses()
-        guard continuations.count < Self.maximumContinuations else { return }
+        guard deferredSteps.count < Self.maximumDeferredSteps else { return }
         var next = Input.prefetched
         if case .message(_, _, let message) = input, message.needsScan, attempt < Self.maximumAttempts { next = input }
-        continuations.append((partition, next, attempt + 1), in: partition, after: fetches)
+        deferredSteps.append((partition, next, attempt + 1), in: partition, after: fetches)
     }
 
-    private func run(_ replica: LocalReplica, _ input: Input) {
+    /// Steps the state machine and handles its output. Unlike `step`, it does not add to `steppedIndices` or
+    /// `deferredSteps`.
+    private func stepMachine(_ replica: LocalReplica, _ input: Input) {
         guard context.storage.failure == nil else { return }
-        let positionBeforeStep: UInt64 = context.storage.appended
+        let positionBeforeStep: UInt64 = context.storage.appendedPosition
         replica.step(input, now: context.now, into: &output)
         let partition = replica.partition
         for index in output.immediate.indices { dispatch(output.immediate[index].take(), of: partition) }
         if !output.afterPersist.isEmpty {
-            let position = context.storage.appended
+            let position = context.storage.appendedPosition
             syncDelay.update(output, stagedAfter: positionBeforeStep, upTo: position, now: context.now)
             for index in output.afterPersist.indices {
                 let isDroppable: Bool = output.afterPersist[index].to != cluster.me
-                gate.hold(
+                durabilityGate.hold(
                     .init(position: position, partition: partition, outgoing: output.afterPersist[index].take()),
                     isDroppable: isDroppable)
             }
         }
-        if output.hasWatchEvents { observers.changes(partition) }
+        if output.hasWatchEvents { observers.onWatchEvents(partition) }
         // Expirations are recorded before the replies are delivered, so that an application already knows which expired
         // keys its transaction has deleted.
         if !output.expirations.isEmpty, context.settings.makeApplication != nil {
             for expiration in output.expirations { expirationLog.add(expiration, now: context.now) }
         }
-        for reply in output.replies { observers.reply(reply.id, reply.outcome) }
-        if output.statusChanged { observers.status(replica) }
+        for reply in output.replies { observers.onReply(reply.id, reply.outcome) }
+        if output.statusChanged { observers.onStatusChange(replica) }
     }
 
     private func dispatch(_ outgoing: consuming Outgoing, of partition: PartitionID) {
@@ -280,47 +285,50 @@ final class Replicas {
             for index in steppedIndices {
                 wasStepped[index] = false
                 guard let replica = replicasByPartition[index], replica.awaitsTurnEnd else { continue }
-                run(replica, .turnEnd)
+                stepMachine(replica, .turnEnd)
                 if context.prefetcher.hasMisses { continueLater(replica.partition, .turnEnd, attempt: 1) }
             }
             steppedIndices.removeAll(keepingCapacity: true)
             releaseDurableMessages()
         }
-        gate.resumeWaiters(durable: context.storage.durable)
+        durabilityGate.resumeWaiters(durable: context.storage.durablePosition)
     }
 
     // MARK: Durability
 
     /// Passes the staged entries to the journal to be written and synced, unless all of them may wait for a later sync.
-    func commit() {
-        if syncDelay.shouldSync(appended: context.storage.appended, now: context.now) { context.storage.commit() }
+    func submitToJournal() {
+        if syncDelay.shouldSync(appended: context.storage.appendedPosition, now: context.now) {
+            context.storage.commit()
+        }
     }
 
     /// Calls `completion` with `true` once all writes staged for the journal so far are durable, or with `false` if the
     /// wait is cancelled.
     func whenDurable(_ completion: @escaping @Sendable (Bool) -> Void) {
-        gate.wait(for: context.storage.appended, completion: completion)
+        durabilityGate.wait(for: context.storage.appendedPosition, completion: completion)
     }
 
     func cancelDurabilityWaits() {
-        gate.cancelWaiting()
-        gate.resumeWaiters(durable: context.storage.durable)
+        durabilityGate.cancelWaiting()
+        durabilityGate.resumeWaiters(durable: context.storage.durablePosition)
     }
 
     /// Drops the held messages and cancels the waits, because nothing may be acknowledged after a journal failure.
     func handleJournalFailure() {
-        gate.dropMessages()
+        durabilityGate.dropMessages()
         cancelDurabilityWaits()
     }
 
     private func releaseDurableMessages() {
-        let durable = context.storage.durable
-        while var held = gate.release(upTo: durable) { dispatch(held.outgoing.take(), of: held.partition) }
+        let durable = context.storage.durablePosition
+        while var held = durabilityGate.release(upTo: durable) { dispatch(held.outgoing.take(), of: held.partition) }
     }
 
     /// Returns a description of each violated invariant. Call it at the end of a turn.
     func checkInvariants() -> [String] {
-        var violations = gate.checkInvariants(durable: context.storage.durable, appended: context.storage.appended)
+        var violations = durabilityGate.checkInvariants(
+            durable: context.storage.durablePosition, appended: context.storage.appendedPosition)
         if !loopback.isEmpty || wasStepped.contains(true) { violations.append("a machine's turn has not ended") }
         for replica in all {
             violations += replica.machine.checkInvariants().map { "partition \(replica.partition): \($0)" }

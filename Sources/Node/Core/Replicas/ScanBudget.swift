@@ -14,7 +14,7 @@ final class ScanBudget {
     private let clock: NodeClock
     /// A scan incurs a debt of `shareDivisor` times its duration, which passing time repays. This is the time at which
     /// the debt of the scans so far will be repaid, in nanoseconds.
-    private var recoveredAt: UInt64 = 0
+    private var debtRepaidAt: UInt64 = 0
     private var sliceEndsAt: UInt64?
 
     init(clock: NodeClock = .system) { self.clock = clock }
@@ -22,7 +22,7 @@ final class ScanBudget {
     var now: UInt64 { clock.monotonicNanoseconds() }
     /// Whether the scans so far are within their share of the core's time. `hasTimeInTurn` checks the separate limit
     /// for one turn.
-    var hasTime: Bool { recoveredAt < now + Self.burstNanoseconds * (Self.shareDivisor - 1) }
+    var isWithinShare: Bool { debtRepaidAt < now + Self.burstNanoseconds * (Self.shareDivisor - 1) }
 
     /// Whether deferrable work may continue in this turn. The time slice starts with the first call, so the work makes
     /// progress however long the turn's requests have taken.
@@ -40,7 +40,7 @@ final class ScanBudget {
     func charge(since began: UInt64) {
         let now = now
         // The debt is capped because urgent scans ignore the budget, and must not block deferrable scans for long.
-        recoveredAt = min(
-            max(recoveredAt, began) + (now - began) * Self.shareDivisor, now + Self.maximumDebtNanoseconds)
+        debtRepaidAt = min(
+            max(debtRepaidAt, began) + (now - began) * Self.shareDivisor, now + Self.maximumDebtNanoseconds)
     }
 }

@@ -41,17 +41,17 @@ final class BackupRequests {
         let mayBegin = running.count < maximumScans && tokenScansAtLimit == nil
         partitionsWithScans.insert(partition)
         var (reply, corruptKey) = replica.backUp(
-            request, newScanBytes: mayBegin ? bytesPerScan : nil, now: context.now, wall: context.wallTime)
+            request, newScanBytes: mayBegin ? bytesPerScan : nil, now: context.now, wallTime: context.wallTime)
         if reply.state == .busy, let lowest = (tokenScansAtLimit ?? running).min(), rank.mayReplace(lowest) {
             dropScan(lowest)
             (reply, corruptKey) = replica.backUp(
-                request, newScanBytes: bytesPerScan, now: context.now, wall: context.wallTime)
+                request, newScanBytes: bytesPerScan, now: context.now, wallTime: context.wallTime)
         }
         // The backup client polls, so nothing has to wait for the prefetches that this step has started.
         _ = context.prefetcher.takeMisses()
         if let corruptKey {
             let error = StorageError(.damaged, "a backup found a corrupt record")
-            integrityChecker.handleCorruptRecord(partition, corruptKey, error, isCurrent: true)
+            integrityChecker.handleCorruptRecord(partition, corruptKey, error, wasFoundInThisTurn: true)
         }
         guard reply.state == .complete else { return completion(.backup(reply)) }
         // The barrier confirms that the scanned records are committed. With the `.internalRead` origin it is never
@@ -80,5 +80,6 @@ final class BackupRequests {
         replicas[partition]?.dropBackup(rank)
     }
 
+    /// The rank of each backup scan that is running in the partition.
     private func ranks(in partition: PartitionID) -> [BackupRank] { replicas[partition]?.machine.backupRanks ?? [] }
 }

@@ -32,12 +32,12 @@ struct Detours {
 
     /// The peer that recently knew the leader and should forward the operation; `nil` once this node can reach the
     /// leader itself.
-    mutating func relay(for operation: PendingOperation, hint: NodeID?, in view: some RoutingView) -> NodeID? {
+    mutating func relay(for operation: PendingOperation, leaderHint: NodeID?, in view: some RoutingView) -> NodeID? {
         let index = Int(operation.partition.rawValue)
         guard let (node, until) = relays[index], until > view.now, Self.isAllowed(for: operation, in: view) else {
             return nil
         }
-        let leader = if case .follower(let leader) = view.role(in: operation.partition) { leader } else { hint }
+        let leader = if case .follower(let leader) = view.role(in: operation.partition) { leader } else { leaderHint }
         guard view.isConnected(node), leader.map({ !view.isConnected($0) && $0 != view.me }) ?? true else {
             relays[index] = nil
             return nil

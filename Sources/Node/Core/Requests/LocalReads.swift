@@ -9,13 +9,13 @@ import Logging
 /// A read that misses the cache keeps no partial result. It restarts when its fetches have finished, so that it sees
 /// the store at a single point in time.
 final class LocalReads {
-    /// A page of keys. `reach` is the key up to which the page is complete; `nil` if no keys follow.
-    typealias KeyPage = (keys: [Key], reach: Key?)
+    /// A page of keys. `resumeAfter` is the key up to which the page is complete; `nil` if no keys follow.
+    typealias KeyPage = (keys: [Key], resumeAfter: Key?)
 
     private enum Job {
         case record(PartitionID, Key, (Result<Record?, StorageError>) -> Void)
         case records(PartitionID, [Key], (Result<[Record?], StorageError>) -> Void)
-        case keys(PartitionID, ListRequest, wall: UInt64, (Result<KeyPage?, StorageError>) -> Void)
+        case keys(PartitionID, ListRequest, wallTime: UInt64, (Result<KeyPage?, StorageError>) -> Void)
         case localPage(ListRequest, @Sendable (ListReply) -> Void)
         case leaderPage([PartitionID], ListRequest, deadline: UInt64, @Sendable (PeerReply?) -> Void)
 
@@ -67,12 +67,12 @@ final class LocalReads {
         run(.records(partition, keys, completion), attempt: 1)
     }
 
-    /// Lists one page of the keys that are live at the wall-clock time `wall`: see `PartitionReader.keys`.
+    /// Lists one page of the keys that are live at the wall-clock time `wallTime`: see `PartitionReader.keys`.
     func list(
-        _ partition: PartitionID, _ request: ListRequest, liveAt wall: UInt64,
+        _ partition: PartitionID, _ request: ListRequest, liveAt wallTime: UInt64,
         completion: @escaping (Result<KeyPage?, StorageError>) -> Void
     ) {
-        run(.keys(partition, request, wall: wall, completion), attempt: 1)
+        run(.keys(partition, request, wallTime: wallTime, completion), attempt: 1)
     }
 
     /// Like `read`, but blocks on a slow backend.
@@ -89,18 +89,19 @@ final class LocalReads {
     }
 
     /// Like `list`, but blocks on a slow backend.
-    func listBlocking(_ partition: PartitionID, _ request: ListRequest, liveAt wall: UInt64) -> KeyPage? {
-        scan(partition, request, wall: wall, mayBlock: true).flatMap(Self.keys)
+    func listBlocking(_ partition: PartitionID, _ request: ListRequest, liveAt wallTime: UInt64) -> KeyPage? {
+        scan(partition, request, wallTime: wallTime, mayBlock: true).flatMap(Self.keys)
     }
 
-    private func scan(_ partition: PartitionID, _ request: ListRequest, wall: UInt64, mayBlock: Bool) -> PageMerge? {
+    private func scan(_ partition: PartitionID, _ request: ListRequest, wallTime: UInt64, mayBlock: Bool) -> PageMerge?
+    {
         merge(
-            [partition], request, wall: wall, mayBlock: mayBlock,
+            [partition], request, wallTime: wallTime, mayBlock: mayBlock,
             maximumEntries: KeyScan.maximumEntries(forLimit: request.limit))
     }
 
     private static func keys(of page: PageMerge) -> KeyPage? {
-        page.incompletePartitions.isEmpty ? (page.entries.map(\.key), page.reach) : nil
+        page.incompletePartitions.isEmpty ? (page.entries.map(\.key), page.resumeAfter) : nil
     }
 
     /// Lists this node's replicas, which may be stale.
@@ -186,24 +187,27 @@ final class LocalReads {
             guard mayBlock || context.storage.prefetch(partition, key, value: true, lane: .client) else { break }
             return completion(Result { () throws(StorageError) in try context.storage.read(partition, key) })
         case .records(let partition, let keys, let completion):
-            let lane: ReadLane = .client(keys: keys.count)
+            let lane: ReadLane = .client(keyCount: keys.count)
             guard
                 mayBlock
                     || keys.count(where: { !context.storage.prefetch(partition, $0, value: true, lane: lane) }) == 0
             else { break }
             return completion(.success(readBlocking(partition, keys)))
-        case .keys(let partition, let request, let wall, let completion):
-            guard let page = scan(partition, request, wall: wall, mayBlock: mayBlock) else { break }
+        case .keys(let partition, let request, let wallTime, let completion):
+            guard let page = scan(partition, request, wallTime: wallTime, mayBlock: mayBlock) else { break }
             return completion(.success(Self.keys(of: page)))
         case .localPage(let request, let completion):
             let localPartitions = replicas.all.filter { $0.machine.isMember }.map(\.partition)
-            guard let page = merge(localPartitions, request, wall: context.wallTime, mayBlock: mayBlock) else { break }
+            guard let page = merge(localPartitions, request, wallTime: context.wallTime, mayBlock: mayBlock) else {
+                break
+            }
             let entries = page.entries.map { ListReply.Entry(key: $0.key, record: $0.record) }
-            return completion(ListReply(entries: entries, reach: page.reach, incomplete: page.incompletePartitions))
+            return completion(
+                ListReply(entries: entries, resumeAfter: page.resumeAfter, incomplete: page.incompletePartitions))
         case .leaderPage(let partitions, let request, let deadline, let completion):
             guard attempt == 1 || context.now < deadline else { return completion(nil) }
             let led = partitions.filter { replicas[$0]?.machine.isLeading == true }
-            guard let page = merge(led, request, wall: context.wallTime, mayBlock: mayBlock) else { break }
+            guard let page = merge(led, request, wallTime: context.wallTime, mayBlock: mayBlock) else { break }
             let unavailable = Set(partitions).subtracting(led).union(
                 operations.partitions(withWritesThatMayRenew: page.expired))
             return barriers.add(page, of: led, unavailable: unavailable, deadline: deadline, completion: completion)
@@ -213,18 +217,18 @@ final class LocalReads {
 
     /// Scans the partitions and merges their keys into one page. Returns `nil` if prefetches have to finish first.
     private func merge(
-        _ partitions: [PartitionID], _ request: ListRequest, wall: UInt64, mayBlock: Bool,
+        _ partitions: [PartitionID], _ request: ListRequest, wallTime: UInt64, mayBlock: Bool,
         maximumEntries: Int = PageLimits.maximumExaminedEntries
     ) -> PageMerge? {
         let page = PageMerge(
-            partitions, request, storage: context.storage, wall: wall, mayBlock: mayBlock,
+            partitions, request, storage: context.storage, wallTime: wallTime, mayBlock: mayBlock,
             maximumEntries: maximumEntries)
         guard !context.prefetcher.hasMisses else { return nil }
         for (partition, error) in page.failures {
             context.logger.error("scan failed", metadata: ["kv.partition": "\(partition)", "error": "\(error)"])
         }
         for (partition, key, error) in page.corruptRecords {
-            integrityChecker.handleCorruptRecord(partition, key, error, isCurrent: true)
+            integrityChecker.handleCorruptRecord(partition, key, error, wasFoundInThisTurn: true)
         }
         return page
     }

@@ -31,7 +31,7 @@ struct OperationPrefetch {
             default: true
             }
         let keys = operation.keys
-        let lane: ReadLane = .client(keys: keys.count)
+        let lane: ReadLane = .client(keyCount: keys.count)
         let isBacklogged: Bool = storage.prefetcher.isBacklogged(lane)
         for key in keys { _ = storage.prefetch(partition, key, value: needsValues, lane: lane) }
         let fetches = storage.prefetcher.takeMisses()

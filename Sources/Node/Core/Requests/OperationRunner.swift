@@ -10,7 +10,9 @@ final class OperationRunner {
     /// The maximum number of expiry deletes in flight, applied separately to the expiry queue and the expiry search. It
     /// is limited because clients' operations queue behind these deletes.
     private static let maximumExpiryDeletes = 1_024
+    /// The number of keys after which a tick stops taking keys from the expiry queue.
     private static let expiryVisitsPerTick = 4_096
+    /// The maximum number of expired keys per tick of which this node reminds their leaders; see `deleteExpired()`.
     private static let expiryRemindersPerTick = 32
     private static let expiryTimeoutMilliseconds: UInt64 = 5_000
     /// This many milliseconds after the last client operation, background work is assumed to delay no client.
@@ -49,7 +51,7 @@ final class OperationRunner {
         self.disk = disk
         outcomeMonitor = OutcomeMonitor(context: context, cluster: cluster, peers: peers, replicas: replicas)
         router = Router(partitions: context.settings.partitions)
-        largePrefetch = LargeTransactionPrefetch(keysPerBatch: context.settings.machine.claimKeys)
+        largePrefetch = LargeTransactionPrefetch(keysPerBatch: context.settings.machine.maximumKeysPerVerification)
     }
 
     var count: Int { router.count }
@@ -64,7 +66,7 @@ final class OperationRunner {
     /// Whether the cluster can store a `ReclaimNote` even on a full disk. Such a note is an application's list of
     /// records to delete.
     var supportsReclaimNotes: Bool { disk.supportsReclaimNotes }
-    var level: Int { cluster.level }
+    var clusterLevel: Int { cluster.level }
     func rejectNewOperations(with rejection: OperationRejection) { shutdownRejection = rejection }
 
     /// Whether the full disks of peers prevent a value from reaching a write quorum of the partition.
@@ -229,7 +231,7 @@ final class OperationRunner {
         deliver(finishedOperation, by: node ?? me)
     }
 
-    func expireOverdue() {
+    func timeOutOverdue() {
         let overdue = router.ids { [now] in now >= $0.deadline }
         guard !overdue.isEmpty else { return }
         // Only the state machine knows whether an operation was proposed. Each cancellation makes the machine search
@@ -244,11 +246,11 @@ final class OperationRunner {
         for (partition, ids) in idsByPartition.sorted(by: { $0.key < $1.key }) {
             replicas.step(partition, .cancelAll(ids))
         }
-        expire(overdue)
+        timeOut(overdue)
     }
 
     /// Fails the operations that are waiting for a retry.
-    func expireWaiting() { expire(router.waiting) }
+    func timeOutWaiting() { timeOut(router.waiting) }
 
     /// Rejects the operations of the partition's application that have not reached the state machine.
     func rejectQueued(ofApplicationIn partition: PartitionID) {
@@ -269,14 +271,14 @@ final class OperationRunner {
         }
     }
 
-    private func expire(_ ids: [UInt64]) {
+    private func timeOut(_ ids: [UInt64]) {
         for id in ids {
-            if let finishedOperation = router.expire(id, in: self) { deliver(finishedOperation, by: nil) }
+            if let finishedOperation = router.timeOut(id, in: self) { deliver(finishedOperation, by: nil) }
         }
     }
 
     private func deliver(_ finishedOperation: Router.FinishedOperation, by leader: NodeID?) {
-        switch finishedOperation.operation.origin {
+        switch finishedOperation.pending.origin {
         case .client(let completion):
             countTraffic(finishedOperation)
             completion(OperationResult(outcome: finishedOperation.outcome, leader: cluster.name(of: leader)))
@@ -284,22 +286,22 @@ final class OperationRunner {
             countTraffic(finishedOperation)
             completion(id, OperationResult(outcome: finishedOperation.outcome, leader: cluster.name(of: leader)))
         case .internalRead(let completion):
-            if case .get(let key) = finishedOperation.operation.operation, deletingFromQueue.remove(key) == nil {
+            if case .get(let key) = finishedOperation.pending.operation, deletingFromQueue.remove(key) == nil {
                 deletingFromSearch.remove(key)
             }
             completion(finishedOperation.outcome)
         case .application(_, let completion):
             completion(finishedOperation.outcome)
         case .peer(let node, let id), .detour(let node, let id):
-            let outcome: Outcome = finishedOperation.operation.outcomeForPeer(
-                finishedOperation.outcome, level: cluster.level, isCongested: peers.links.isCongested(node))
+            let outcome: Outcome = finishedOperation.pending.outcomeForPeer(
+                finishedOperation.outcome, clusterLevel: cluster.level, isCongested: peers.links.isCongested(node))
             let reply = PeerMessage.reply(id: id, .outcome(outcome))
             // A large read result goes to the link immediately, so that `isCongested` accounts for it when the next
             // result in this turn is sent.
             if outcome.isLargeRead { peers.links.send([reply], to: node) } else { peers.post(reply, to: node) }
-            return countFailure(outcome, of: finishedOperation.operation, by: leader)
+            return countFailure(outcome, of: finishedOperation.pending, by: leader)
         }
-        countFailure(finishedOperation.outcome, of: finishedOperation.operation, by: leader)
+        countFailure(finishedOperation.outcome, of: finishedOperation.pending, by: leader)
     }
 
     private func countFailure(_ outcome: Outcome, of pending: PendingOperation, by leader: NodeID?) {
@@ -314,7 +316,7 @@ final class OperationRunner {
 
     /// Adds a listener's request counts to the traffic statistics. This is for listeners, such as the Redis listener,
     /// whose requests are not submitted as operations.
-    func add(_ other: Traffic) {
+    func addTraffic(_ other: Traffic) {
         traffic.reads = zip(traffic.reads, other.reads).map(+)
         traffic.writes = zip(traffic.writes, other.writes).map(+)
         traffic.refused += other.refused
@@ -322,12 +324,12 @@ final class OperationRunner {
     }
 
     private func countTraffic(_ finishedOperation: Router.FinishedOperation) {
-        let latencyBucket = Traffic.step(of: now - min(finishedOperation.operation.begunAt, now))
+        let latencyBucket = Traffic.step(of: now - min(finishedOperation.pending.begunAt, now))
         switch finishedOperation.outcome {
         case .rejected: traffic.refused += 1
         case .unknown: traffic.unknown += 1
         default:
-            if finishedOperation.operation.operation.isWrite {
+            if finishedOperation.pending.operation.isWrite {
                 traffic.writes[latencyBucket] += 1
             } else {
                 traffic.reads[latencyBucket] += 1

@@ -12,6 +12,8 @@ struct PageBarriers {
 
     private var groups: [BarrierGroup] = []
 
+    /// Holds a page back until the barriers of `partitions` have finished. The response reports as unavailable the
+    /// partitions in `unavailable`, those that the page could not read completely, and those whose barrier failed.
     mutating func add(
         _ page: PageMerge, of partitions: [PartitionID], unavailable: Set<PartitionID>, deadline: UInt64,
         completion: @escaping @Sendable (PeerReply?) -> Void
@@ -22,8 +24,11 @@ struct PageBarriers {
         // The page may contain uncommitted records of the partitions in `unavailable`. The node that requested the page
         // removes those records.
         group.pageCompletions.append {
-            [entries = page.entries, reach = page.reach, unavailable = unavailable.union(page.incompletePartitions)] in
-            completion(.list(entries, reach: reach, unavailable: unavailable.union($0).sorted()))
+            [
+                entries = page.entries, resumeAfter = page.resumeAfter,
+                unavailable = unavailable.union(page.incompletePartitions)
+            ] in
+            completion(.list(entries, resumeAfter: resumeAfter, unavailable: unavailable.union($0).sorted()))
         }
     }
 

@@ -28,7 +28,7 @@ struct PageMerge {
     /// The keys that were omitted because they have expired, with their expiry times in milliseconds since 1970.
     private(set) var expired: [Key: UInt64] = [:]
     /// The key up to which the page is complete; `nil` if no keys follow.
-    private(set) var reach: Key?
+    private(set) var resumeAfter: Key?
     /// Partitions that could not be read completely. This includes partitions with a corrupt record, until it has been
     /// repaired: the page omits the record, which would otherwise imply that its key does not exist.
     private(set) var incompletePartitions: [PartitionID] = []
@@ -38,7 +38,7 @@ struct PageMerge {
     /// Builds the page. Unless `mayBlock` is set, a read that would be slow only starts a prefetch, and the page is
     /// then invalid. The caller must check `Prefetcher.hasMisses`, and discard the page if it is `true`.
     init(
-        _ partitions: [PartitionID], _ request: ListRequest, storage: NodeStorage, wall: UInt64, mayBlock: Bool,
+        _ partitions: [PartitionID], _ request: ListRequest, storage: NodeStorage, wallTime: UInt64, mayBlock: Bool,
         maximumEntries: Int = PageLimits.maximumExaminedEntries
     ) {
         self.request = request
@@ -46,10 +46,10 @@ struct PageMerge {
         self.mayBlock = mayBlock
         entriesPerScan = min(64, request.limit * 2 / max(1, partitions.count) + 4)
         cursors = partitions.map { Cursor(partition: $0, after: request.after) }
-        merge(wall: wall, maximumEntries: maximumEntries)
+        merge(wallTime: wallTime, maximumEntries: maximumEntries)
     }
 
-    private mutating func merge(wall: UInt64, maximumEntries: Int) {
+    private mutating func merge(wallTime: UInt64, maximumEntries: Int) {
         var valueBytes = 0
         for examined in 0..<maximumEntries {
             guard examined == 0 || examined + purgedKeyCount < maximumEntries else { break }
@@ -60,7 +60,7 @@ struct PageMerge {
                 uncachedValueCount < max(8, 2 * entries.count), fillCursors(), let (partition, entry) = popSmallest()
             else { break }
             if let found = entry.record {
-                let isLive = !found.isTombstone && (found.expiresAt == 0 || found.expiresAt > wall)
+                let isLive = !found.isTombstone && (found.expiresAt == 0 || found.expiresAt > wallTime)
                 if !isLive, !found.isTombstone { expired[entry.key] = found.expiresAt }
                 if isLive, !entry.key.isProbe, let record = request.values ? readRecord(partition, entry.key) : found {
                     valueBytes += record.value?.count ?? 0
@@ -70,9 +70,9 @@ struct PageMerge {
             } else {
                 recordFailure(partition, entry.key, StorageError(.damaged, "a listing found a corrupt record"))
             }
-            reach = entry.key
+            resumeAfter = entry.key
         }
-        if cursors.allSatisfy({ $0.buffered.isEmpty && $0.isFullyScanned }) { reach = nil }
+        if cursors.allSatisfy({ $0.buffered.isEmpty && $0.isFullyScanned }) { resumeAfter = nil }
     }
 
     private mutating func popSmallest() -> (PartitionID, ScanPage.Entry)? {
@@ -89,24 +89,26 @@ struct PageMerge {
     private mutating func fillCursors() -> Bool {
         var isReady = true
         for index in cursors.indices where cursors[index].buffered.isEmpty && !cursors[index].isFullyScanned {
-            guard let (entries, reach) = scanNextEntries(of: cursors[index]) else {
+            guard let (entries, resumeAfter) = scanNextEntries(of: cursors[index]) else {
                 isReady = false
                 continue
             }
             (cursors[index].buffered, cursors[index].after, cursors[index].isFullyScanned) = (
-                entries[...], reach, reach == nil
+                entries[...], resumeAfter, resumeAfter == nil
             )
-            guard let reach else { continue }
+            guard let resumeAfter else { continue }
             purgedKeyCount += max(0, entriesPerScan - entries.count)
             // All scanned keys were purged. A placeholder tombstone for the last of them lets the page end at that key.
             if entries.isEmpty {
-                cursors[index].buffered = [.init(key: reach, record: Record(key: reach, version: .zero, value: nil))]
+                cursors[index].buffered = [
+                    .init(key: resumeAfter, record: Record(key: resumeAfter, version: .zero, value: nil))
+                ]
             }
         }
         return isReady
     }
 
-    private mutating func scanNextEntries(of cursor: Cursor) -> (entries: [ScanPage.Entry], reach: Key?)? {
+    private mutating func scanNextEntries(of cursor: Cursor) -> (entries: [ScanPage.Entry], resumeAfter: Key?)? {
         let scan = ScanRequest(
             partition: cursor.partition, after: cursor.after, prefix: request.prefix, limit: entriesPerScan,
             values: false)

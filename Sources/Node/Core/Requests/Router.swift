@@ -30,11 +30,11 @@ struct Router {
 
     /// An operation and its outcome. It is not a tuple, because large tuples are copied through the Swift runtime.
     struct FinishedOperation {
-        let operation: PendingOperation
+        let pending: PendingOperation
         let outcome: Outcome
 
-        init(_ operation: consuming PendingOperation, _ outcome: consuming Outcome) {
-            self.operation = operation
+        init(_ pending: consuming PendingOperation, _ outcome: consuming Outcome) {
+            self.pending = pending
             self.outcome = outcome
         }
     }
@@ -51,6 +51,7 @@ struct Router {
     /// How long an operation is retried while the leader rejects it for lack of a quorum. The client then gets the
     /// error.
     private static let quorumTimeoutMilliseconds: UInt64 = 1_000
+    /// How long after its deadline a forwarded operation still waits for the leader's response.
     private static let forwardingGraceMilliseconds: UInt64 = 250
     private static let retryMilliseconds: UInt64 = 10
 
@@ -117,7 +118,8 @@ struct Router {
             return .local
         }
         var relay =
-            detours.isEmpty ? nil : detours.relay(for: pending, hint: leaderHints[Int(partition.rawValue)], in: view)
+            detours.isEmpty
+            ? nil : detours.relay(for: pending, leaderHint: leaderHints[Int(partition.rawValue)], in: view)
         let direct = leader(of: partition, in: view).flatMap { $0 != view.me && view.isConnected($0) ? $0 : nil }
         if relay == nil, direct == nil { relay = Detours.relayCandidate(for: pending, in: view) }
         guard let target = relay ?? direct else {
@@ -193,7 +195,7 @@ struct Router {
     }
 
     /// Fails an operation that has timed out. If a state machine has the operation, cancel it there first.
-    mutating func expire(_ id: UInt64, in view: some RoutingView) -> FinishedOperation? {
+    mutating func timeOut(_ id: UInt64, in view: some RoutingView) -> FinishedOperation? {
         guard let operation = operations[ID(id)] else { return nil }
         switch operation.stage {
         case .waiting where operation.awaitsFlush:

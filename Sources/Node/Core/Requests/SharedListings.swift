@@ -53,7 +53,9 @@ final class SharedListings: Sendable {
         return reply
     }
 
-    private func enter(_ request: ListRequest, _ waiter: Waiter) -> (isWaiter: Bool, gate: Task<Void, Never>?) {
+    /// Registers a request. If `isWaiter` is `true`, it shares the listing of another request. Otherwise it must run a
+    /// listing itself, after waiting for the returned timer, if any.
+    private func enter(_ request: ListRequest, _ waiter: Waiter) -> (isWaiter: Bool, delayTimer: Task<Void, Never>?) {
         queues.locked { [maximumWait] queues in
             var queue: ListingQueue = queues.removeValue(forKey: request) ?? ListingQueue()
             defer { queues[request] = queue }

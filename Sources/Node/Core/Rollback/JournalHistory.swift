@@ -9,7 +9,9 @@ import KVPeers
 /// restored copy eventually passes any position that a peer remembers.
 struct JournalHistory: Codable, Equatable {
     private struct Start: Codable, Equatable {
+        /// The node's boot counter at this start.
         var boot: UInt64
+        /// Distinguishes starts with the same boot counter, which a restored data directory reuses.
         var nonce: UInt64
         /// The journal's position before this start wrote anything.
         var found: UInt64

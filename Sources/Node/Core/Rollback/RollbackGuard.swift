@@ -18,7 +18,7 @@ final class RollbackGuard {
     private let cluster: ClusterState
     private let peers: Peers
     private var history: JournalHistory
-    private var marks: PeerMarks
+    private var peerMarks: PeerMarks
     private var gate: StartGate
     /// The journal position at which the history was saved after the node's current start was added to it; `nil` until
     /// then.
@@ -34,8 +34,8 @@ final class RollbackGuard {
         self.context = context
         self.cluster = cluster
         self.peers = peers
-        history = stored.history
-        marks = PeerMarks(stored.peerMarks)
+        history = stored.journalHistory
+        peerMarks = PeerMarks(stored.peerMarks)
         let others = stored.map?.nodes.map(\.id).filter { $0 != cluster.me }
         let sameMachineNodes = stored.map?.nodes.filter {
             context.settings.isolatesZones && $0.zone == context.settings.zone
@@ -45,7 +45,7 @@ final class RollbackGuard {
             sameMachinePeers: Set(sameMachineNodes?.map(\.id) ?? []),
             now: context.now)
         for mark in stored.peerMarks { peers.links.remember(mark) }
-        saveStart()
+        saveHistoryOnce()
     }
 
     private var isEnabled: Bool { cluster.level >= ClusterLevel.rollbackDetection }
@@ -59,7 +59,7 @@ final class RollbackGuard {
     func peerConnected(_ peer: NodeID) {
         announced[peer] = nil
         guard isEnabled else { return }
-        peers.post(.journal(.lastKnownMark(marks[peer])), to: peer)
+        peers.post(.journal(.lastKnownMark(peerMarks[peer])), to: peer)
         if !gate.isConfirmed(by: peer) { peers.post(.journal(.query), to: peer) }
     }
 
@@ -67,13 +67,13 @@ final class RollbackGuard {
     func receive(_ message: JournalMessage, from peer: NodeID) -> Bool {
         switch message {
         case .query:
-            peers.post(.journal(.lastKnownMark(marks[peer])), to: peer)
+            peers.post(.journal(.lastKnownMark(peerMarks[peer])), to: peer)
         case .reached(let mark):
             guard mark.node == peer else { break }
-            marks.remember(mark)
+            peerMarks.remember(mark)
             peers.links.remember(mark)
         case .lastKnownMark(let mark?)
-        where mark.belongs(to: cluster.identity) && !history.contains(mark, durable: context.storage.durable):
+        where mark.belongs(to: cluster.identity) && !history.contains(mark, durable: context.storage.durablePosition):
             guard !cluster.isRolledBack else { break }
             recordRollback(missingMark: mark, reportedBy: peer)
             return true
@@ -86,21 +86,23 @@ final class RollbackGuard {
     func tick() {
         guard context.now >= nextExchangeAt, isEnabled else { return }
         nextExchangeAt = context.now + Self.queryInterval
-        saveStart()
-        if context.storage.appended != positionAtLastTick { latestChangePosition = context.storage.appended }
-        marks.save(in: context, map: cluster.map, immediately: false)
-        positionAtLastTick = context.storage.appended
+        saveHistoryOnce()
+        if context.storage.appendedPosition != positionAtLastTick {
+            latestChangePosition = context.storage.appendedPosition
+        }
+        peerMarks.save(in: context, map: cluster.map, immediately: false)
+        positionAtLastTick = context.storage.appendedPosition
         // A node that the controller or a peer has rejected must not announce new marks. They would overwrite the marks
         // that its peers remember, which are the evidence of its rollback.
         if cluster.rejectionReason == nil { exchangeMarks() }
     }
 
     func stop() {
-        if isEnabled { marks.save(in: context, map: cluster.map, immediately: true) }
+        if isEnabled { peerMarks.save(in: context, map: cluster.map, immediately: true) }
     }
 
     private func exchangeMarks() {
-        let (durable, now) = (context.storage.durable, context.now)
+        let (durable, now) = (context.storage.durablePosition, context.now)
         for peer in peers.connected.filter({ !gate.isConfirmed(by: $0) }).sorted() {
             peers.post(.journal(.query), to: peer)
         }
@@ -116,10 +118,10 @@ final class RollbackGuard {
         }
     }
 
-    private func saveStart() {
+    private func saveHistoryOnce() {
         guard startPosition == nil, isEnabled else { return }
         context.save(history, as: Self.historyName)
-        startPosition = context.storage.appended
+        startPosition = context.storage.appendedPosition
     }
 
     /// Records and logs that this node was rolled back. The evidence is saved even if the data directory is a copy from

@@ -1,8 +1,8 @@
 import KVProtocols
 
 /// The nodes of the cluster map, with any newer addresses that they have reported. Only a controller publishes new
-/// addresses in the map. If all nodes change their addresses at once, they therefore need the reported addresses to
-/// reach each other and elect a controller.
+/// addresses in the map. If all nodes change their addresses at the same time, they therefore need the reported
+/// addresses to reach each other and elect a controller.
 struct PeerAddressBook {
     private var nodesInMap: [NodeInfo] = []
     private var nodesWithNewAddress: [NodeID: NodeInfo] = [:]

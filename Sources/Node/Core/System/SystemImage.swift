@@ -10,9 +10,11 @@ import KVStorage
 /// crash leaves either the old record or the new one.
 struct SystemImage {
     private struct Entry: Codable {
+        /// The index of the record's key in `SystemImage.keys`.
         var number: Int
         /// Which of the two alternating sets of metadata names holds the record: 0 or 1.
         var set: Int
+        /// The number of parts in which the record's value is stored.
         var parts: Int
         var version: Version
         var checksum: UInt32
@@ -20,6 +22,7 @@ struct SystemImage {
 
     private struct Header: Codable {
         var state = PartitionState.empty
+        /// The highest version of any record that has been stored.
         var newest = Version.zero
         var entries: [Entry] = []
     }
@@ -33,7 +36,7 @@ struct SystemImage {
     private(set) var records: [Key: Record] = [:]
 
     var state: PartitionState { header.state }
-    var newest: Version { header.newest }
+    var highestVersion: Version { header.newest }
 
     init() {}
 
@@ -42,7 +45,7 @@ struct SystemImage {
     ///   because the replica's promises have been lost.
     /// - Throws: `.damaged`, and the backend's errors.
     init(from storage: NodeStorage, isExpected: Bool) throws(StorageError) {
-        guard let bytes = try storage.node(Self.headerName) else {
+        guard let bytes = try storage.nodeMetadata(Self.headerName) else {
             if isExpected { throw Self.corruptionError("its header is missing") }
             return
         }
@@ -57,7 +60,7 @@ struct SystemImage {
             }
             var value: [UInt8] = []
             for part in 0..<entry.parts {
-                value += try storage.node(Self.partName(entry.number, entry.set, part)) ?? []
+                value += try storage.nodeMetadata(Self.partName(entry.number, entry.set, part)) ?? []
             }
             let record = Record(version: entry.version, value: value, expiresAt: 0, checksum: entry.checksum)
             guard record.isIntact(for: Self.keys[entry.number]) else {

@@ -22,7 +22,7 @@ final class SystemReplica {
     private var publishedAt: UInt64 = 0
     /// The node whose controller sent the last heartbeat response, and the time at which this entry expires. A node
     /// without a replica of the system partition has no other way to know that partition's leader.
-    private var lastResponder: (node: NodeID, until: UInt64)?
+    private var lastControllerNode: (node: NodeID, until: UInt64)?
 
     /// - Parameter requestHeartbeat: called after a change of the leader or of its status, so that the next heartbeat
     ///   is sent early.
@@ -80,7 +80,7 @@ final class SystemReplica {
     func wipe() {
         requests.abandonAll()
         gate.dropMessages()
-        (loopback, lastResponder) = ([], nil)
+        (loopback, lastControllerNode) = ([], nil)
         if machine.state != .empty { turn.store.wipe(keeping: .empty) }
         machine = Self.makeMachine(turn.store, context, cluster)
     }
@@ -107,8 +107,8 @@ final class SystemReplica {
 
     func transferLeadership(to node: NodeID) { machine.transferLeadership(to: node, now: context.now) }
 
-    func record(responder node: NodeID) {
-        lastResponder = (node, context.now + 1_000 + 2 * context.settings.heartbeatMilliseconds)
+    func recordController(on node: NodeID) {
+        lastControllerNode = (node, context.now + 1_000 + 2 * context.settings.heartbeatMilliseconds)
     }
 
     /// Runs a request of the controller. Calls `completion` once, within `SystemRequests.timeout`.
@@ -189,7 +189,7 @@ final class SystemReplica {
         for outgoing in turn.output.immediate { dispatch(outgoing) }
         for outgoing in turn.output.afterPersist {
             gate.hold(
-                .init(position: context.storage.appended, partition: .system, outgoing: outgoing),
+                .init(position: context.storage.appendedPosition, partition: .system, outgoing: outgoing),
                 isDroppable: outgoing.to != cluster.me)
         }
         for reply in turn.output.replies { requests.finish(reply.id, reply.outcome, now: context.now) }
@@ -197,7 +197,7 @@ final class SystemReplica {
     }
 
     private func releaseDurableMessages() {
-        while let held = gate.release(upTo: context.storage.durable) { dispatch(held.outgoing) }
+        while let held = gate.release(upTo: context.storage.durablePosition) { dispatch(held.outgoing) }
     }
 
     private func dispatch(_ outgoing: Outgoing) {
@@ -207,7 +207,9 @@ final class SystemReplica {
 
     private var leader: NodeID? {
         if machine.isMember, mayVote { return machine.leader }
-        guard let (node, until) = lastResponder, context.now < until, peers.connected.contains(node) else { return nil }
+        guard let (node, until) = lastControllerNode, context.now < until, peers.connected.contains(node) else {
+            return nil
+        }
         return node
     }
 

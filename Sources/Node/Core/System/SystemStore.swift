@@ -19,8 +19,8 @@ struct SystemStore: ReplicaStore {
     }
 
     var state: PartitionState { image.state }
-    var highestVersion: Version { image.newest }
-    var isStateDurable: Bool { storage.durable >= savedStatePosition }
+    var highestVersion: Version { image.highestVersion }
+    var isStateDurable: Bool { storage.durablePosition >= savedStatePosition }
     var digestSeed: UInt64 { storage.digestSeed }
     var hasTimeForScans: Bool { true }
     var valueOfAbsentKey: [UInt8]? { SystemRequest.emptyValue }
@@ -45,14 +45,14 @@ struct SystemStore: ReplicaStore {
 
     mutating func save(_ state: PartitionState) {
         image.save(state, in: storage)
-        savedStatePosition = storage.appended
+        savedStatePosition = storage.appendedPosition
     }
 
     mutating func wipe() { wipe(keeping: state) }
 
     mutating func wipe(keeping state: PartitionState) {
         image.wipe(keeping: state, in: storage)
-        (digest, savedStatePosition) = (PartitionDigest(), storage.appended)
+        (digest, savedStatePosition) = (PartitionDigest(), storage.appendedPosition)
     }
 
     // The remaining requirements have nothing to do: `SystemReplica` admits no transactions or tombstones, and records

@@ -11,13 +11,13 @@ struct CatchUpQueue {
 
     private var queues: [NodeID: LeaderQueue] = [:]
 
-    mutating func add(_ watcher: Int, for node: NodeID) {
-        if queues[node]?.polling.contains(watcher) != true {
-            queues[node, default: LeaderQueue()].waiting.append(watcher)
+    mutating func add(_ watcherID: Int, for node: NodeID) {
+        if queues[node]?.polling.contains(watcherID) != true {
+            queues[node, default: LeaderQueue()].waiting.append(watcherID)
         }
     }
 
-    mutating func finish(_ watcher: Int, at node: NodeID) { queues[node]?.polling.remove(watcher) }
+    mutating func finish(_ watcherID: Int, at node: NodeID) { queues[node]?.polling.remove(watcherID) }
 
     /// Returns the polls to send now, so that each leader has at most `concurrency` in flight.
     /// - Parameter poll: builds the poll for a watcher ID and a leader, or returns `nil` if the watcher no longer needs
@@ -27,9 +27,9 @@ struct CatchUpQueue {
         var polls: [WatchPoll] = []
         for node in queues.keys.sorted() {
             guard var queue = queues.removeValue(forKey: node) else { continue }
-            while queue.polling.count < concurrency, let watcher = queue.waiting.popFirst() {
-                guard let next = poll(watcher, node) else { continue }
-                queue.polling.insert(watcher)
+            while queue.polling.count < concurrency, let watcherID = queue.waiting.popFirst() {
+                guard let next = poll(watcherID, node) else { continue }
+                queue.polling.insert(watcherID)
                 polls.append(next)
             }
             if !queue.polling.isEmpty { queues[node] = queue }

@@ -28,13 +28,13 @@ final class PendingWatchPoll {
     private var unavailable: [PartitionID] = []
     /// The indices in `partitions` for which the leader has not been able to report changes since the poll arrived. The
     /// response has no position for these partitions.
-    private var unconfirmedIndices: Set<Int> = []
+    private var unreportedIndices: Set<Int> = []
     /// The indices in `partitions` for which the last lookup returned `.notYet`. They must be examined again even
     /// without new changes.
     private var indicesToRetry: Set<Int> = []
     private var isFirstUpdate: Bool = true
     /// Whether a partition that had no position has received its first one.
-    private var hasInitialPositions: Bool = false
+    private var hasAssignedFirstPosition: Bool = false
 
     init(
         partitions: [WatchedPartition], prefix: [UInt8], includesValues: Bool, receivedAt: UInt64, deadline: UInt64,
@@ -50,7 +50,7 @@ final class PendingWatchPoll {
     }
 
     /// Whether a response with these changes may have reached its size limit, so that more changes may follow.
-    static func mayBeFull(_ changes: [ChosenChange]) -> Bool {
+    static func mayFillResponse(_ changes: [ChosenChange]) -> Bool {
         changes.count >= maximumChanges || changes.reduce(0) { $0 + bytes(of: $1) } >= maximumBytes
     }
 
@@ -83,7 +83,7 @@ final class PendingWatchPoll {
             }
         }
         guard isComplete(now: now) else { return }
-        let reached: [WatchedPartition] = partitions.indices.filter { !unconfirmedIndices.contains($0) }.map {
+        let reached: [WatchedPartition] = partitions.indices.filter { !unreportedIndices.contains($0) }.map {
             partitions[$0]
         }
         completion.take()?(
@@ -94,7 +94,7 @@ final class PendingWatchPoll {
 
     private func isComplete(now: UInt64) -> Bool {
         if now >= deadline || isFull || !partitionsWithGaps.isEmpty || !unavailable.isEmpty { return true }
-        if hasInitialPositions, unconfirmedIndices.isEmpty { return true }
+        if hasAssignedFirstPosition, unreportedIndices.isEmpty { return true }
         return !collectedChanges.isEmpty && now >= receivedAt + gatherMilliseconds
     }
 
@@ -123,7 +123,7 @@ final class PendingWatchPoll {
         if !indicesToRetry.isEmpty { indicesToRetry.remove(watchedIndex) }
         switch lookup(watched.partition, watched.version, prefix, Self.maximumChanges) {
         case .reported(let changes, let upTo):
-            if watched.version == nil { hasInitialPositions = true }
+            if watched.version == nil { hasAssignedFirstPosition = true }
             partitions[watchedIndex].version = upTo
             collect(changes)
             // The lookup may also return changes of other keys, which count against its limit. If it reached the limit,
@@ -134,11 +134,11 @@ final class PendingWatchPoll {
             partitions[watchedIndex].version = upTo
         case .notYet:
             indicesToRetry.insert(watchedIndex)
-            if isFirstUpdate { unconfirmedIndices.insert(watchedIndex) }
+            if isFirstUpdate { unreportedIndices.insert(watchedIndex) }
             return
         case .notLeading, nil: unavailable.append(watched.partition)
         }
-        if !unconfirmedIndices.isEmpty { unconfirmedIndices.remove(watchedIndex) }
+        if !unreportedIndices.isEmpty { unreportedIndices.remove(watchedIndex) }
     }
 
     private func collect(_ changes: [ChosenChange]) {

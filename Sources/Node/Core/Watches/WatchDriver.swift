@@ -27,10 +27,11 @@ final class WatchDriver: WatchRoutes {
         self.requests = requests
     }
 
-    var hasBacklog: Bool { hub.hasBacklog }
+    var hasPendingWatchers: Bool { hub.hasPendingWatchers }
 
+    /// Processes the inbox's events, delivers changes to the watchers, and sends new polls.
     func runTurn() {
-        guard inbox.hasEvents || hub.feedCount > 0 || hub.hasBacklog else { return }
+        guard inbox.hasEvents || hub.feedCount > 0 || hub.hasPendingWatchers else { return }
         var replies: [(poll: WatchPoll, reply: PeerReply?)] = []
         for event in inbox.takeEvents() {
             switch event {
@@ -59,7 +60,7 @@ final class WatchDriver: WatchRoutes {
 
     func leader(of partition: Int) -> NodeID? { operations.leader(of: PartitionID(UInt16(partition))) }
 
-    func lacksLink(toReplicaOf partition: Int) -> Bool {
+    func isDisconnected(fromReplicaOf partition: Int) -> Bool {
         cluster.map?.partitions[partition].everyone.contains { $0 != cluster.me && !peers.connected.contains($0) }
             == true
     }

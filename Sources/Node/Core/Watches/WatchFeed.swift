@@ -18,6 +18,7 @@ final class WatchFeed {
     private(set) var cursor: WatchCursor
     /// The confirmed leader of each partition that the feed follows, by partition index.
     private(set) var leaders: [Int: NodeID] = [:]
+    /// Since when the feed has not followed each partition that has no confirmed leader, even if a probe is in flight.
     private(set) var unfollowed = UnfollowedPartitions()
     private let partitions: Range<Int>
     /// The partitions that need a probe: the feed does not follow them, and no probe is in flight.
@@ -37,7 +38,7 @@ final class WatchFeed {
         self.id = id
         self.scope = scope
         self.cursor = cursor
-        partitions = scope.partitions(of: cursor.versions.count)
+        partitions = scope.partitions(outOf: cursor.versions.count)
         unprobed = Array(partitions)
     }
 
@@ -61,15 +62,16 @@ final class WatchFeed {
         }
     }
 
+    /// Returns a poll for changes to each confirmed leader that needs a new one.
     func takePolls() -> [WatchPoll] {
         exchange(&leadersToPoll, with: []).sorted().compactMap { node in
-            let led: [Int] = partitions.filter { leaders[$0] == node }
-            guard !led.isEmpty else {
+            let ledPartitions: [Int] = partitions.filter { leaders[$0] == node }
+            guard !ledPartitions.isEmpty else {
                 backloggedLeaders.remove(node)
                 return nil
             }
             return makePoll(
-                .follow(feed: id, generation: generations[node, default: 0]), node, led,
+                .follow(feed: id, generation: generations[node, default: 0]), node, ledPartitions,
                 wait: backloggedLeaders.contains(node) || mayEndSoon
                     ? Self.shortWaitMilliseconds : Self.waitMilliseconds)
         }
@@ -103,7 +105,7 @@ final class WatchFeed {
         } else {
             mayHaveCaughtUp = backloggedLeaders.remove(poll.node) != nil
         }
-        if PendingWatchPoll.mayBeFull(response.changes) { backloggedLeaders.insert(poll.node) }
+        if PendingWatchPoll.mayFillResponse(response.changes) { backloggedLeaders.insert(poll.node) }
         generations[poll.node, default: 0] += 1
         leadersToPoll.insert(poll.node)
         mayEndSoon = scope.isExactKey && !response.changes.isEmpty
@@ -123,6 +125,7 @@ protocol WatchRoutes {
     func leader(of partition: Int) -> NodeID?
     /// Whether this node is disconnected from another replica of the partition. If so, the partition may have a leader
     /// that other nodes can reach and this node cannot.
-    func lacksLink(toReplicaOf partition: Int) -> Bool
+    func isDisconnected(fromReplicaOf partition: Int) -> Bool
+    /// Records that `node` probably does not lead the partition.
     func invalidateLeader(_ node: NodeID, in partition: PartitionID)
 }

@@ -12,10 +12,10 @@ final class WatchHub {
         var maximumExactFeeds: Int = 128
         /// The size of a watcher's queue at which the watcher detaches from its feed. It then catches up with its own
         /// polls.
-        var queueBytes: Int = 4 << 20
+        var maximumQueueBytes: Int = 4 << 20
         /// The limit on the size of all queues together. Beyond it, a watcher gets further changes only if its queue is
         /// empty and its client is waiting for a delivery.
-        var totalBytes: Int = 64 << 20
+        var maximumTotalBytes: Int = 64 << 20
         /// The maximum number of concurrent catch-up polls to one leader.
         var catchUpPollsPerLeader: Int = 16
         /// The maximum number of watchers that one turn processes. Watchers can share the core's event loop, where a
@@ -38,6 +38,7 @@ final class WatchHub {
     /// (`WatchReport.isReset`).
     private static let initialHeartbeatDelayMilliseconds: UInt64 = 500
 
+    /// The memory that the changes in all watchers' queues use.
     let memory = ChangeBatch.MemoryUsage()
     private let limits: Limits
     private var watchers: [Int: Watcher] = [:]
@@ -48,6 +49,7 @@ final class WatchHub {
     private var pendingWatchers = UniqueQueue()
     /// The watchers that become pending at the next tick.
     private var watchersToRetry: [Int] = []
+    /// The watchers that need a catch-up poll, for each leader.
     private var catchUpQueue = CatchUpQueue()
     private var watchersByPhase = [Set<Int>](repeating: [], count: WatchHub.phaseCount)
     /// For each feed, the partitions that it has not followed for too long, and that have a replica to which this node
@@ -59,7 +61,7 @@ final class WatchHub {
 
     var feedCount: Int { feedIDByScope.count }
     /// Whether watchers are still pending, so that another turn is needed without waiting for a tick or a response.
-    var hasBacklog: Bool { !pendingWatchers.isEmpty }
+    var hasPendingWatchers: Bool { !pendingWatchers.isEmpty }
 
     /// Adds a watcher, and creates a feed for it if needed.
     /// - Parameter id: must never be reused.
@@ -115,7 +117,7 @@ final class WatchHub {
             guard let id = pendingWatchers.popFirst() else { break }
             guard let watcher = watchers[id] else { continue }
             watcher.updateFeedAttachment(now: now)
-            if hasSpace(watcher) { for node in watcher.leadersToPoll { catchUpQueue.add(id, for: node) } }
+            if hasQueueSpace(watcher) { for node in watcher.leadersToPoll { catchUpQueue.add(id, for: node) } }
             guard watcher.isClientWaiting, watcher.needsDelivery(now: now) else { continue }
             if hasUnreachablePartition(watcher, now: now) {
                 leave(id)
@@ -124,14 +126,14 @@ final class WatchHub {
                 work.deliveries.append((id, watcher.takeDelivery(now: now)))
             }
         }
-        let concurrency: Int = memory.bytes < limits.totalBytes ? limits.catchUpPollsPerLeader : 1
+        let concurrency: Int = memory.bytes < limits.maximumTotalBytes ? limits.catchUpPollsPerLeader : 1
         work.polls += catchUpQueue.takePolls(concurrency: concurrency) { watchers[$0]?.catchUpPoll(to: $1) }
         return work
     }
 
-    private func hasSpace(_ watcher: Watcher) -> Bool {
-        memory.bytes < limits.totalBytes
-            ? watcher.queuedBytes < limits.queueBytes : watcher.isClientWaiting && watcher.queuedBytes == 0
+    private func hasQueueSpace(_ watcher: Watcher) -> Bool {
+        memory.bytes < limits.maximumTotalBytes
+            ? watcher.queuedBytes < limits.maximumQueueBytes : watcher.isClientWaiting && watcher.queuedBytes == 0
     }
 
     private func hasUnreachablePartition(_ watcher: Watcher, now: UInt64) -> Bool {
@@ -154,7 +156,7 @@ final class WatchHub {
             return []
         case .probe(let id), .follow(let id, _):
             guard let feedWatchers = watchersByFeed[id], !feedWatchers.feed.hasReplaced(poll) else { return [] }
-            for partition in response.misrouted { routes.invalidateLeader(poll.node, in: partition) }
+            for partition in response.misroutedPartitions { routes.invalidateLeader(poll.node, in: partition) }
             distribute(response, to: feedWatchers, now: now)
             if feedWatchers.feed.advance(by: response, to: poll) || !response.gaps.isEmpty {
                 for watcher in feedWatchers.all where watcher.awaitsFeed { pendingWatchers.append(watcher.id) }
@@ -169,7 +171,7 @@ final class WatchHub {
             let batch = ChangeBatch(changes, in: memory)
             for watcher in watchers {
                 if watcher.isClientWaiting, watcher.queuedBytes == 0 { pendingWatchers.append(watcher.id) }
-                if hasSpace(watcher) { watcher.receive(batch) } else { watcher.skip(batch) }
+                if hasQueueSpace(watcher) { watcher.receive(batch) } else { watcher.skip(batch) }
             }
         }
     }
@@ -180,10 +182,10 @@ final class WatchHub {
             let phase = Int(elapsedTick % UInt64(Self.phaseCount))
             // A watcher whose last delivery had changes also gets a heartbeat halfway between its regular ones, which
             // reports the position after those changes sooner.
-            let early: [Int] = watchersByPhase[(phase + Self.phaseCount / 2) % Self.phaseCount].filter {
+            let earlyWatcherIDs: [Int] = watchersByPhase[(phase + Self.phaseCount / 2) % Self.phaseCount].filter {
                 watchers[$0]?.lastDeliveryHadChanges == true
             }
-            for id in (early + watchersByPhase[phase]).sorted() {
+            for id in (earlyWatcherIDs + watchersByPhase[phase]).sorted() {
                 guard let watcher = watchers[id], now >= watcher.joinedAt + Self.initialHeartbeatDelayMilliseconds
                 else { continue }
                 watcher.isHeartbeatDue = true
@@ -195,7 +197,7 @@ final class WatchHub {
         unreachablePartitionsByFeed = [:]
         return watchersByFeed.values.map(\.feed).filter { !$0.followsAllPartitions }.sorted { $0.id < $1.id }.flatMap {
             feed in
-            let unreachablePartitions: [Int] = feed.unfollowed.timedOut(now: now).filter(routes.lacksLink)
+            let unreachablePartitions: [Int] = feed.unfollowed.timedOut(now: now).filter(routes.isDisconnected)
             if !unreachablePartitions.isEmpty { unreachablePartitionsByFeed[feed.id] = Set(unreachablePartitions) }
             return feed.takeProbes(now: now, routes: routes)
         }

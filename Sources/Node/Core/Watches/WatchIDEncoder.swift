@@ -4,9 +4,9 @@ internal import Synchronization
 
 /// Encodes the positions of one watch as event IDs, which are short enough to fit in an HTTP header.
 package struct WatchIDEncoder: Sendable {
-    /// An encoded position. `bytes` is the input of `WatchCursor.init(bytes:)`, and `cost` is the length of the full
-    /// cursor in bytes, as a measure of the encoding work.
-    package typealias ID = (bytes: [UInt8], cost: Int)
+    /// An encoded position. `bytes` is the input of `WatchCursor.init(bytes:)`, and `cursorLength` is the length of the
+    /// full cursor in bytes, as a measure of the encoding work.
+    package typealias ID = (bytes: [UInt8], cursorLength: Int)
 
     private let node: any NodeService
     private let readOnlyToken: String?

@@ -8,6 +8,7 @@ import Synchronization
 /// Thread-safe.
 final class WatchInbox: Sendable {
     enum Event: Sendable {
+        /// The watch with this ID has opened, and starts at the cursor.
         case join(Int, WatchScope, WatchCursor)
         /// The watch with this ID is ready for its next delivery.
         case ready(Int)

@@ -26,7 +26,7 @@ struct WatchPoll: Sendable {
         var gaps: [Int] = []
         /// The partitions that the polled node probably does not lead: those that it rejected, or all requested
         /// partitions if the poll failed.
-        var misrouted: [PartitionID] = []
+        var misroutedPartitions: [PartitionID] = []
     }
 
     let purpose: Purpose
@@ -42,11 +42,11 @@ struct WatchPoll: Sendable {
     /// Interprets the leader's reply.
     /// - Parameter reply: `nil` if no reply arrived in time.
     func response(from reply: PeerReply?) -> Response {
-        guard case .changes(let changes, let reached, let lost, let unavailable)? = reply else {
-            return Response(misrouted: partitions.map(\.partition))
+        guard case .changes(let changes, let reachedPositions, let lost, let unavailable)? = reply else {
+            return Response(misroutedPartitions: partitions.map(\.partition))
         }
-        var response = Response(changes: changes, misrouted: unavailable)
-        let versions = Dictionary(reached.lazy.map { ($0.partition, $0.version) }) { $1 }
+        var response = Response(changes: changes, misroutedPartitions: unavailable)
+        let versions = Dictionary(reachedPositions.lazy.map { ($0.partition, $0.version) }) { $1 }
         let partitionsWithGaps = Set(lost)
         for requested in partitions {
             guard case let version?? = versions[requested.partition] else { continue }
@@ -60,8 +60,10 @@ struct WatchPoll: Sendable {
 
     /// The partitions that the polled node leads according to `response`, and for which it returned a position.
     func confirmedPartitions(in response: Response) -> [Int] {
-        let misrouted = Set(response.misrouted)
-        return partitions.filter { response.newPositions[$0.index] != nil && !misrouted.contains($0.partition) }.map(
+        let misroutedPartitions = Set(response.misroutedPartitions)
+        return partitions.filter {
+            response.newPositions[$0.index] != nil && !misroutedPartitions.contains($0.partition)
+        }.map(
             \.index)
     }
 }

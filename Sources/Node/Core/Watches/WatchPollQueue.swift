@@ -31,6 +31,7 @@ struct WatchPollQueue {
         if !allPolls.isEmpty { changedPartitions.insert(partition) }
     }
 
+    /// Holds a poll, or fails it immediately if the queue is full.
     mutating func add(_ poll: PendingWatchPoll) {
         guard allPolls.count < Self.maximumPolls else { return poll.fail() }
         allPolls.append(poll)

@@ -11,7 +11,7 @@ struct WatchScope: Hashable, Sendable {
     func matches(_ key: Key) -> Bool { isExactKey ? key.bytes == prefix : key.hasPrefix(prefix) }
 
     /// The indexes of the partitions that can hold the keys, in a cluster with `count` partitions.
-    func partitions(of count: Int) -> Range<Int> {
+    func partitions(outOf count: Int) -> Range<Int> {
         guard isExactKey else { return 0..<count }
         let only = Int(Key(unchecked: prefix).partition(of: count).rawValue)
         return only..<only + 1

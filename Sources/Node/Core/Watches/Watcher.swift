@@ -68,7 +68,7 @@ final class Watcher {
         self.feed = feed
         joinedAt = now
         deliveredCursor = start
-        partitions = scope.partitions(of: start.versions.count)
+        partitions = scope.partitions(outOf: start.versions.count)
         // Only a poll sent after the watcher joined proves that the watcher is up to date. A watcher therefore starts
         // detached even if it has the feed's position. The exception is the watcher for which the feed was created,
         // which has the same ID as the feed.
@@ -182,7 +182,7 @@ final class Watcher {
         enqueue(ChangeBatch(response.changes, in: memory).filter { scope.matches($0.key) })
         var madeProgress: Bool = !response.changes.isEmpty
         for (index, version) in response.newPositions { detachedPositions[index] = version }
-        if PendingWatchPoll.mayBeFull(response.changes) { return true }
+        if PendingWatchPoll.mayFillResponse(response.changes) { return true }
         for index in poll.confirmedPartitions(in: response) {
             guard let ownPosition = response.newPositions[index], let feedPosition = feed.cursor.versions[index],
                 ownPosition >= feedPosition

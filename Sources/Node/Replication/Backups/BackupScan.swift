@@ -8,7 +8,7 @@ struct BackupCut: Sendable {
     let wallMilliseconds: UInt64
 
     init(_ leadership: Leadership, wallMilliseconds: UInt64) {
-        firstExcludedVersion = Version(ballot: leadership.ballot, sequence: leadership.proposals.next)
+        firstExcludedVersion = Version(ballot: leadership.ballot, sequence: leadership.proposals.nextSequence)
         self.wallMilliseconds = wallMilliseconds
     }
 
@@ -123,7 +123,7 @@ struct BackupScan: Sendable {
         // Pages end at the boundaries of the ranges that `Integrity` verifies, so they are usually a little shorter
         // than requested.
         while remaining > keys / 2, !hasReachedEnd, queue.unsentBytes < Self.maximumBytesPerStep {
-            guard case .intact(let page) = integrity.verify(after: position, keys: remaining, store: store) else {
+            guard case .intact(let page) = integrity.verify(after: position, keyCount: remaining, store: store) else {
                 rangeCountAtLastWait = integrity.rangeCount
                 return
             }

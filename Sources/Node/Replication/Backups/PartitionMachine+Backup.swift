@@ -17,18 +17,20 @@ extension PartitionMachine {
     ///
     /// The records may not be committed yet. After `.complete`, the caller must run an `Operation.barrier` successfully
     /// under the same ballot.
-    /// - Parameter wall: the current time, in milliseconds since 1970.
+    /// - Parameter wallTime: the current time, in milliseconds since 1970.
     /// - Returns: the reply, and the key of a corrupt record that has to be repaired before the scan can continue.
     public mutating func backUp(
-        _ request: BackupRequest, mayBegin: Bool, now: UInt64, wall: UInt64, store: some ReplicaStore
+        _ request: BackupRequest, mayBegin: Bool, now: UInt64, wallTime: UInt64, store: some ReplicaStore
     ) -> (reply: BackupReply, corrupt: Key?) {
-        backUp(request, newScanBytes: mayBegin ? Self.maximumBackupQueueBytes : nil, now: now, wall: wall, store: store)
+        backUp(
+            request, newScanBytes: mayBegin ? Self.maximumBackupQueueBytes : nil, now: now, wallTime: wallTime,
+            store: store)
     }
 
     /// Starts or continues a scan, with an explicit memory limit.
     /// - Parameter newScanBytes: the memory limit for a new scan; `nil` if no new scan may begin.
     package mutating func backUp(
-        _ request: BackupRequest, newScanBytes: Int?, now: UInt64, wall: UInt64, store: some ReplicaStore
+        _ request: BackupRequest, newScanBytes: Int?, now: UInt64, wallTime: UInt64, store: some ReplicaStore
     ) -> (reply: BackupReply, corrupt: Key?) {
         let rank = BackupRank(request, now: now)
         var request = request
@@ -38,7 +40,7 @@ extension PartitionMachine {
         if request.cursor == nil, !replica.backups.contains(request) {
             let start =
                 request.prefix.isEmpty ? nil : replica.integrity.start(ofRangeWith: Key(unchecked: request.prefix))
-            let cut = BackupCut(leadership, wallMilliseconds: wall)
+            let cut = BackupCut(leadership, wallMilliseconds: wallTime)
             guard let newScanBytes,
                 replica.backups.begin(
                     request, ballot: leadership.ballot, cut: cut, after: start, rank: rank,

@@ -48,7 +48,7 @@ extension PartitionMachine {
             } else if turn.now >= candidacy.sentAt + replica.settings.retransmitTimeout / 2 {
                 self.candidacy?.sentAt = turn.now
                 resendElectionRequests(candidacy, in: &turn)
-                prepareIfSupported(in: &turn)
+                prepareIfPreVoteWon(in: &turn)
             }
         } else if turn.now >= nextElectionAt + (replica.defersElection ? 2 * replica.settings.electionTimeout : 0) {
             requestPreVotes(isForced: false, in: &turn)
@@ -74,7 +74,7 @@ extension PartitionMachine {
             phase: .preVoting, ballot: nextBallot, isForced: isForced, preVotes: replica.ownBit, sentAt: turn.now,
             timesOutAt: turn.now + replica.settings.electionTimeout)
         replica.sendToOthers(.preVote(replica.state.membership, isForced: isForced), header: candidateHeader, in: &turn)
-        prepareIfSupported(in: &turn)
+        prepareIfPreVoteWon(in: &turn)
     }
 
     private var nextBallot: Ballot {
@@ -85,7 +85,7 @@ extension PartitionMachine {
     /// elections also complete on slow disks and links.
     private var promiseTimeout: UInt64 { replica.settings.electionTimeout << min(timedOutCandidacyCount, 5) }
 
-    private mutating func prepareIfSupported(in turn: inout Turn<some ReplicaStore>) {
+    private mutating func prepareIfPreVoteWon(in turn: inout Turn<some ReplicaStore>) {
         guard let candidacy, candidacy.phase == .preVoting,
             replica.electorate.isReadQuorum(candidacy.preVotes)
         else { return }
@@ -152,7 +152,7 @@ extension PartitionMachine {
             return
         }
         candidacy?.preVotes |= replica.electorate.bit(of: from)
-        prepareIfSupported(in: &turn)
+        prepareIfPreVoteWon(in: &turn)
     }
 
     mutating func handlePromise(
@@ -181,7 +181,7 @@ extension PartitionMachine {
     private mutating func becomeLeader(_ candidacy: Candidacy, in turn: inout Turn<some ReplicaStore>) {
         (self.candidacy, timedOutCandidacyCount) = (nil, 0)
         leadership = Leadership(candidacy, of: replica, in: turn)
-        leadership?.beginProvisionalLog(of: &replica)
+        leadership?.beginProvisionalChangeLog(of: &replica)
         leader = replica.localNode
         // A move that only removes members copies nothing, so only an integrity check can prove that an intact replica
         // remains.

@@ -43,11 +43,12 @@ extension PartitionMachine {
     package mutating func delayStepDown(_ isDelayed: Bool) { leadership?.isStepDownDelayed = isDelayed }
 
     /// Whether this node became the leader at or after `time`, and no other leader has committed anything since the
-    /// earlier leadership `end` ended. The result is `nil` while it depends on replicas that have not responded yet.
-    package func directlyFollows(_ end: EndedLeadership, since time: UInt64) -> Bool? {
+    /// earlier leadership `predecessor` ended. The result is `nil` while it depends on replicas that have not responded
+    /// yet.
+    package func directlyFollows(_ predecessor: EndedLeadership, since time: UInt64) -> Bool? {
         guard let leadership, leadership.electedAt >= time else { return false }
         return replica.logTransfer.directlyFollows(
-            end, in: replica.state.membership, replica.electorate, disconnected: replica.disconnectedPeers)
+            predecessor, in: replica.state.membership, replica.electorate, disconnected: replica.disconnectedPeers)
     }
 
     mutating func handleLeadershipOffer(_ header: Header, from: NodeID, in turn: inout Turn<some ReplicaStore>) {
@@ -83,7 +84,7 @@ extension Leadership {
     mutating func transferLeadershipIfUnfit(of replica: inout ReplicaState, now: UInt64) {
         let settings = replica.settings
         let isStopping = replica.stoppingNodes.contains(replica.localNode)
-        let isCorrupt = replica.integrity.isQuarantined && now >= replica.keepsLeadershipUntil
+        let isCorrupt = replica.integrity.isQuarantined && now >= replica.nextTransferAllowedAt
         guard plannedStepDown == nil, isStopping || isCorrupt || mayTransferForFullDisk(of: &replica, now: now) else {
             return
         }
@@ -115,7 +116,7 @@ extension Leadership {
             inSync.first { !replica.fullNodes.contains(electorate.nodes[$0]) }
             ?? (isStopping || isCorrupt ? inSync.first ?? successors.first : nil)
         guard let successor else { return }
-        if !isStopping { replica.keepsLeadershipUntil = now + (isCorrupt ? 4 : 16) * settings.electionTimeout }
+        if !isStopping { replica.nextTransferAllowedAt = now + (isCorrupt ? 4 : 16) * settings.electionTimeout }
         // A stopping node waits until its proposals in flight are chosen, so that no client gets an unknown outcome.
         plannedStepDown = PlannedStepDown(
             reason: .transfer(electorate.nodes[successor]),
@@ -125,6 +126,6 @@ extension Leadership {
     /// Whether to transfer leadership now because the disk is full. The transfer is repeated only periodically, because
     /// the other members' disks may be full too.
     private func mayTransferForFullDisk(of replica: inout ReplicaState, now: UInt64) -> Bool {
-        replica.diskIsFull && now >= replica.keepsLeadershipUntil && !replica.state.membership.isJoint && knowsAllKeys
+        replica.diskIsFull && now >= replica.nextTransferAllowedAt && !replica.state.membership.isJoint && knowsAllKeys
     }
 }

@@ -95,7 +95,7 @@ extension PartitionMachine {
 
     mutating func stepDownIfDrained(in turn: inout Turn<some ReplicaStore>) {
         guard let leadership, let plannedStepDown = leadership.plannedStepDown,
-            leadership.isDrained && !leadership.isStepDownDelayed || turn.now >= plannedStepDown.deadline
+            leadership.isDrainedForStepDown && !leadership.isStepDownDelayed || turn.now >= plannedStepDown.deadline
         else { return }
         switch plannedStepDown.reason {
         case .membershipChange(let membership):
@@ -107,7 +107,7 @@ extension PartitionMachine {
             // The election is not forced, so that members that follow another leader can reject it. Two leaders without
             // a link between them would otherwise depose each other indefinitely.
             prepare(isForced: false, in: &turn)
-        case .transfer where !leadership.isDrained && !leadership.awaitsOnlyEmptyTransactionRecord:
+        case .transfer where !leadership.isDrainedForStepDown && !leadership.awaitsOnlyEmptyTransactionRecord:
             // The transfer is cancelled, because a successor elected now would leave in-flight proposals with an
             // unknown outcome.
             self.leadership?.plannedStepDown = nil

@@ -22,7 +22,7 @@ struct Integrity: Sendable {
     private var isChecking: Bool
     private var checkedUpTo: Key?
     /// Whether a request or a partition move is waiting for the remaining scans.
-    private var isAwaited = false
+    private var areScansAwaited = false
     /// The search for keys that can still be served despite the corruption. It exists only on a quarantined replica
     /// without peers.
     private var salvage: Salvage?
@@ -41,18 +41,18 @@ struct Integrity: Sendable {
     var isQuarantined: Bool { quarantineVersion != nil }
     /// Whether an integrity check is in progress, and a request or a partition move is waiting for it. Routine checks
     /// do not count, because they can follow each other without a pause.
-    var isCheckAwaited: Bool { isChecking && isAwaited }
+    var isCheckAwaited: Bool { isChecking && areScansAwaited }
     /// The number of ranges. It grows with each page of a long range that is being split.
     var rangeCount: Int { ranges.count }
 
     var pendingWork: IntegrityWork {
         if let salvage, !salvage.isFinished { return salvage.suspectBuckets == nil ? .urgent : .background }
-        return isChecking || ranges.needsSplitting ? (isAwaited ? .urgent : .background) : .none
+        return isChecking || ranges.needsSplitting ? (areScansAwaited ? .urgent : .background) : .none
     }
 
     /// Updates the checksums for a write; see `RangeSums.recordWrite`.
-    mutating func recordWrite(_ key: Key, delta: UInt64, added: Int) {
-        ranges.recordWrite(key, delta: delta, added: added)
+    mutating func recordWrite(_ key: Key, delta: UInt64, countDelta: Int) {
+        ranges.recordWrite(key, delta: delta, countDelta: countDelta)
         salvage?.recordWrite(key, delta: delta)
         if isCached(key) { cachedPage = nil }
     }
@@ -81,7 +81,7 @@ struct Integrity: Sendable {
         -> Attestation<Void>
     {
         if !isCached(key) {
-            switch verify(after: ranges.start(ofRangeWith: key), keys: 0, store: store) {
+            switch verify(after: ranges.start(ofRangeWith: key), keyCount: 0, store: store) {
             case .intact: break
             case .pending: return .pending
             case .corrupt: return isSoleReplica ? attestBySalvage(key, is: version) : .corrupt
@@ -95,7 +95,7 @@ struct Integrity: Sendable {
     /// Returns the next attested page of a walk, which lists the keys and versions of these digest buckets in key
     /// order. The page may be empty and still have a `next`.
     mutating func walk(buckets: UInt64, after: Key?, store: some ReplicaStore) -> Attestation<WalkPage> {
-        let attestation = verify(after: after, keys: keysPerPage, store: store)
+        let attestation = verify(after: after, keyCount: keysPerPage, store: store)
         guard case .intact(let page) = attestation else { return attestation }
         let entries = page.entries.drop { entry in after.map { entry.key <= $0 } ?? false }
             .filter { buckets & PartitionDigest.bit(of: $0.key) != 0 }
@@ -106,14 +106,14 @@ struct Integrity: Sendable {
     func start(ofRangeWith key: Key) -> Key? { ranges.start(ofRangeWith: key) }
 
     /// Verifies the ranges that follow `after`, and returns their keys and versions. The page can start before `after`.
-    /// - Parameter keys: the approximate number of keys to verify. At least one range is verified, even for 0.
-    mutating func verify(after: Key?, keys: Int, store: some ReplicaStore) -> Attestation<WalkPage> {
-        switch ranges.verify(after: after, keys: keys, store: store) {
+    /// - Parameter keyCount: the approximate number of keys to verify. At least one range is verified, even for 0.
+    mutating func verify(after: Key?, keyCount: Int, store: some ReplicaStore) -> Attestation<WalkPage> {
+        switch ranges.verify(after: after, keyCount: keyCount, store: store) {
         case .intact(let page):
             cachedPage = (after, page)
             return .intact(page)
         case .pending:
-            isAwaited = true
+            areScansAwaited = true
             return .pending
         case .unreadable:
             return .pending
@@ -123,6 +123,7 @@ struct Integrity: Sendable {
         }
     }
 
+    /// Attests a key of a corrupt range on a replica without peers. The key passes if its digest bucket is intact.
     private mutating func attestBySalvage(_ key: Key, is version: Version?) -> Attestation<Void> {
         // A record written after the quarantine began counts as intact, so a client can overwrite a lost key.
         if let version, let quarantineVersion, version > quarantineVersion { return .intact(()) }
@@ -145,18 +146,18 @@ struct Integrity: Sendable {
     mutating func beginIntegrityCheck(isUrgent: Bool) {
         if isUrgent || !isChecking { checkedUpTo = nil }
         isChecking = true
-        isAwaited = isAwaited || isUrgent
+        areScansAwaited = areScansAwaited || isUrgent
         salvage?.restart()
     }
 
     /// Does the next part of the pending work, by scanning one page.
     mutating func step(store: some ReplicaStore) {
         if salvage?.isFinished == false {
-            salvage?.step(keys: keysPerPage, store: store)
-        } else if ranges.needsSplitting, isAwaited || !isChecking {
+            salvage?.step(keyCount: keysPerPage, store: store)
+        } else if ranges.needsSplitting, areScansAwaited || !isChecking {
             if case .corrupt? = ranges.splitNext(store: store) { markCorrupt(store: store) }
         } else if isChecking {
-            switch ranges.verifyOrSplit(after: checkedUpTo, keys: keysPerPage / 2, store: store) {
+            switch ranges.verifyOrSplit(after: checkedUpTo, keyCount: keysPerPage / 2, store: store) {
             case .intact(let page):
                 (checkedUpTo, isChecking) = (page.next, page.next != nil)
             case .corrupt(let end):
@@ -166,7 +167,7 @@ struct Integrity: Sendable {
                 break
             }
         }
-        if pendingWork == .none { isAwaited = false }
+        if pendingWork == .none { areScansAwaited = false }
     }
 }
 

@@ -14,6 +14,7 @@ struct RangeSums: Sendable {
         case intact(WalkPage)
         /// The range is too long to verify in one step. `verifyOrSplit` continues the verification.
         case pending
+        /// A range is corrupt. `upTo` is its inclusive upper bound; `nil` for the last range.
         case corrupt(upTo: Key?)
         case unreadable
     }
@@ -54,31 +55,32 @@ struct RangeSums: Sendable {
         self.keysPerRange = max(1, keysPerRange)
     }
 
-    /// Accounts for a write that changed the digest by `delta` and the number of records by `added`. O(log ranges).
-    mutating func recordWrite(_ key: Key, delta: UInt64, added: Int) {
+    /// Accounts for a write that changed the digest by `delta` and the number of records by `countDelta`. O(log
+    /// ranges).
+    mutating func recordWrite(_ key: Key, delta: UInt64, countDelta: Int) {
         let index = index(containing: key)
         ranges[index].sum &+= delta
-        ranges[index].count += added
+        ranges[index].count += countDelta
         if ranges[index].count >= scanLimit, ranges[index].state == .trusted { needsSplitting = true }
     }
 
     /// The exclusive lower bound of the key's range.
     func start(ofRangeWith key: Key) -> Key? { lowerBound(of: index(containing: key)) }
 
-    /// Verifies the range that contains the keys just after `key`, and further ranges up to a total of about `keys`
+    /// Verifies the range that contains the keys just after `key`, and further ranges up to a total of about `keyCount`
     /// keys.
-    mutating func verify(after key: Key?, keys: Int, store: some ReplicaStore) -> VerificationResult {
+    mutating func verify(after key: Key?, keyCount: Int, store: some ReplicaStore) -> VerificationResult {
         let index = index(after: key)
         let isBeingSplit = ranges[index].state == .provisional || followsProvisional(index)
-        return isBeingSplit ? .pending : scan(index, keys: keys, store: store)
+        return isBeingSplit ? .pending : scan(index, keyCount: keyCount, store: store)
     }
 
     /// Like `verify`, but also continues splitting a long range. It skips the provisional pieces, so the returned page
     /// may omit the first keys after `key`.
-    mutating func verifyOrSplit(after key: Key?, keys: Int, store: some ReplicaStore) -> VerificationResult {
+    mutating func verifyOrSplit(after key: Key?, keyCount: Int, store: some ReplicaStore) -> VerificationResult {
         var index = index(after: key)
         while ranges[index].state == .provisional { index += 1 }
-        return scan(index, keys: keys, store: store)
+        return scan(index, keyCount: keyCount, store: store)
     }
 
     /// Takes one step of splitting a long range. Returns `nil` if no range needs splitting. Cost: O(ranges) and one
@@ -88,24 +90,25 @@ struct RangeSums: Sendable {
             ranges[index].state == .trusted && (ranges[index].count >= scanLimit || followsProvisional(index))
         }
         needsSplitting = next != nil
-        return next.map { scan($0, keys: 0, store: store) }
+        return next.map { scan($0, keyCount: 0, store: store) }
     }
 
     // MARK: - Scanning
 
-    private mutating func scan(_ index: Int, keys: Int, store: some ReplicaStore) -> VerificationResult {
+    private mutating func scan(_ index: Int, keyCount: Int, store: some ReplicaStore) -> VerificationResult {
         guard ranges[index].state != .corrupt else { return .corrupt(upTo: ranges[index].upperBound) }
-        let expected = followsProvisional(index) ? scanLimit : max(keys, ranges[index].count + 1, 1)
+        let expected = followsProvisional(index) ? scanLimit : max(keyCount, ranges[index].count + 1, 1)
         let limit = min(scanLimit, expected)
         switch store.versions(after: lowerBound(of: index), through: ranges[index].upperBound, limit: limit) {
         case .found(let page) where covers(page, index): return compare(page, from: index, seed: store.digestSeed)
-        case .found where limit < scanLimit: return scan(index, keys: scanLimit, store: store)
+        case .found where limit < scanLimit: return scan(index, keyCount: scanLimit, store: store)
         case .found(let page): return splitOff(page.entries, from: index, seed: store.digestSeed)
         case .corrupt: return markCorrupt(index)
         case .absent, .unreadable: return .unreadable
         }
     }
 
+    /// Whether the page extends to the end of the range at `index`.
     private func covers(_ page: WalkPage, _ index: Int) -> Bool {
         guard let pageEnd = page.next else { return true }
         return ranges[index].upperBound.map { $0 <= pageEnd } ?? false
@@ -183,12 +186,12 @@ struct RangeSums: Sendable {
 
     private func index(containing key: Key) -> Int {
         var (low, high) = (0, ranges.count - 1)
-        let head = KeySortPrefix(key.bytes)
+        let keyPrefix = KeySortPrefix(key.bytes)
         while low < high {
             // `middle` is never the last range, which has no upper bound.
             let middle = (low + high) / 2
             let isBefore: Bool =
-                ranges[middle].upperBoundSortPrefix.precedes(head) ?? ranges[middle].upperBound.map { $0 < key }
+                ranges[middle].upperBoundSortPrefix.precedes(keyPrefix) ?? ranges[middle].upperBound.map { $0 < key }
                 ?? false
             if isBefore { low = middle + 1 } else { high = middle }
         }

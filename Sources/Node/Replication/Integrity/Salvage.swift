@@ -23,8 +23,8 @@ struct Salvage: Sendable {
         suspectBuckets = last
     }
 
-    mutating func step(keys: Int, store: some ReplicaStore) {
-        let found = store.versions(after: scannedUpTo, through: nil, limit: keys)
+    mutating func step(keyCount: Int, store: some ReplicaStore) {
+        let found = store.versions(after: scannedUpTo, through: nil, limit: keyCount)
         if case .unreadable = found { return }
         for entry in found.value?.entries ?? [] {
             // In a corrupt tree, a lookup can miss a record that a scan finds.

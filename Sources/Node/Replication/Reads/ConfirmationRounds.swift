@@ -11,8 +11,8 @@ struct ConfirmationRounds: Sendable {
     private(set) var confirmedRound: UInt64 = 0
     private(set) var confirmedAt: UInt64
 
-    init(members: Int, now: UInt64) {
-        respondedRounds = [UInt64](repeating: 0, count: members)
+    init(memberCount: Int, now: UInt64) {
+        respondedRounds = [UInt64](repeating: 0, count: memberCount)
         heartbeatSentAt = now
         confirmedAt = now
     }

@@ -15,7 +15,7 @@ extension Leadership {
         if successorPoll?.round == confirmation.nextRound
             || confirmation.isHeartbeatDue(now: turn.now, interval: replica.settings.heartbeatInterval)
         {
-            routing.restartProbing(from: confirmation.nextRound)
+            routing.resetFastFollowers(from: confirmation.nextRound)
         }
         let soleRecipient = leader.flatMap { routing.recipient(leader: $0, electorate: replica.electorate) }
         let round = confirmation.beginRound(leader: leader, now: turn.now, isHeartbeat: soleRecipient == nil)
@@ -34,7 +34,7 @@ extension Leadership {
     /// Sends the withheld rounds to the remaining followers. A round is withheld if it was sent to only one follower
     /// and is not confirmed yet.
     mutating func sendWithheldRounds(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
-        routing.restartProbing(from: confirmation.nextRound)
+        routing.resetFastFollowers(from: confirmation.nextRound)
         for entry in routing.takeWithheld() {
             replica.sendToOthers(Self.message(of: entry.round, entry.claim), among: ~entry.recipient, in: &turn)
         }
@@ -61,17 +61,20 @@ extension Leadership {
             replica.claims.closeRounds(abandoningUpTo: responded)
         }
         resumeConfirmedOperations(of: &replica, in: &turn)
-        respondToCommittedReads(in: &turn)
+        respondToUnblockedReads(in: &turn)
     }
 
+    /// Resumes the operations whose round is confirmed, unless a claim of that or an earlier round is still awaited.
     mutating func resumeConfirmedOperations(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         let completedRound = min(confirmation.confirmedRound, (replica.claims.firstOpenRound ?? .max) - 1)
         while let waiting = waiters.takeConfirmed(upTo: completedRound) { proceed(waiting, of: &replica, in: &turn) }
     }
 
     /// Responds to each read and barrier for which all proposals that preceded it are chosen.
-    mutating func respondToCommittedReads(in turn: inout Turn<some ReplicaStore>) {
-        while let read = waiters.takeRead(before: proposals.firstUnchosen) { turn.respond(read.id, read.outcome) }
+    mutating func respondToUnblockedReads(in turn: inout Turn<some ReplicaStore>) {
+        while let read = waiters.takePendingRead(before: proposals.firstUnchosen) {
+            turn.respond(read.id, read.outcome)
+        }
         guard knowsAllKeys, waiters.hasBarriers else { return }
         for id in waiters.takeBarriers(confirmedUpTo: confirmation.confirmedRound, before: proposals.firstUnchosen) {
             turn.respond(id, .barrierPassed)

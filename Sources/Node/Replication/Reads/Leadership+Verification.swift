@@ -21,18 +21,21 @@ extension Leadership {
     /// Adds the operation's keys to the claim of the next round, each key only once. An operation with many keys is
     /// spread over several rounds, so that it does not block any replica's event loop for long. Returns whether the
     /// operation was queued to wait for the response to a claim.
-    mutating func claimVersions(
+    mutating func deferForVersionClaim(
         _ waiting: inout WaitingOperation, _ keys: some RandomAccessCollection<Key>, of replica: inout ReplicaState
     ) -> Bool {
         guard waiting.claimedKeyCount < keys.count, verifiesWithPeers(replica) else { return false }
         let round = confirmation.nextRound
         if waiting.firstClaimRound == 0 { waiting.firstClaimRound = round }
         let isWrite = waiting.operation.isWrite
-        var (isVerified, remainingKeys): (Bool, Int) = (true, replica.settings.claimKeys)
+        var (isVerified, remainingKeys): (Bool, Int) = (true, replica.settings.maximumKeysPerVerification)
         for key in keys.dropFirst(waiting.claimedKeyCount) {
             waiting.claimedKeyCount += 1
-            let written = proposals.newestInFlight(key).map { Version(ballot: ballot, sequence: $0) }
-            guard !replica.claims.addKeyAndCheckVerified(key, in: round, written: written, isForWrite: isWrite) else {
+            let inFlightVersion = proposals.newestInFlight(key).map { Version(ballot: ballot, sequence: $0) }
+            guard
+                !replica.claims.addKeyAndCheckVerified(
+                    key, in: round, inFlightVersion: inFlightVersion, isForWrite: isWrite)
+            else {
                 continue
             }
             (isVerified, remainingKeys) = (false, remainingKeys - 1)

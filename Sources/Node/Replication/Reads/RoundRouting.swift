@@ -29,7 +29,7 @@ struct RoundRouting: Sendable {
 
     /// Forgets which followers are fast, so that `round` and later rounds go to all followers until one of them
     /// verifies a claim.
-    mutating func restartProbing(from round: UInt64) { (probeRound, fastFollowers) = (round, 0) }
+    mutating func resetFastFollowers(from round: UInt64) { (probeRound, fastFollowers) = (round, 0) }
 
     /// The only follower that gets the next round; `nil` if all followers get it.
     ///
@@ -62,6 +62,7 @@ struct RoundRouting: Sendable {
         return true
     }
 
+    /// Whether the recipient of the oldest withheld round has not responded within `responseTimeout`.
     func isOverdue(now: UInt64) -> Bool {
         withheldRounds.first.map { now >= $0.sentAt + Self.responseTimeout } ?? false
     }

@@ -21,12 +21,12 @@ public struct VersionClaim: Hashable, Sendable {
     }
 
     /// Computes the claim that this store would make. Looks up each key once, and passes the key and its version to
-    /// `note`.
-    init(_ keys: [Key], store: some ReplicaStore, note: (Key, Version?) -> Void = { _, _ in }) {
+    /// `onLookup`.
+    init(_ keys: [Key], store: some ReplicaStore, onLookup: (Key, Version?) -> Void = { _, _ in }) {
         self.init(keys: keys, buckets: 0, versions: 0)
         for key in keys {
             let version = store.version(of: key).reportedVersion
-            note(key, version)
+            onLookup(key, version)
             buckets &+= store.sum(ofBucket: PartitionDigest.bucket(of: key))
             if let version { versions &+= PartitionDigest.hash(key, version, seed: store.digestSeed) }
         }
@@ -65,20 +65,23 @@ struct VersionClaims: Sendable {
 
     /// Adds the key to the claim of `round`, which is the next round to be sent. Returns whether the key's version is
     /// verified already.
-    /// - Parameter written: the version of a write in flight, which the leader knows without its backend.
-    mutating func addKeyAndCheckVerified(_ key: Key, in round: UInt64, written: Version?, isForWrite: Bool) -> Bool {
+    /// - Parameter inFlightVersion: the version of a write in flight, which the leader knows without its backend.
+    mutating func addKeyAndCheckVerified(_ key: Key, in round: UInt64, inFlightVersion: Version?, isForWrite: Bool)
+        -> Bool
+    {
         if let index = entries.index(forKey: key) {
             entries.values[index].lastNeededRound = round
             if isForWrite { entries.values[index].isForWrite = true }
             return entries.values[index].round <= lastClosedRound
         }
-        if written == nil {
+        if inFlightVersion == nil {
             guard unsentKeys.count < VersionClaim.maximumKeys else { return false }
             unsentKeys.append(key)
         }
         entries[key] = Entry(
-            version: written, round: written == nil ? round : 0, lastNeededRound: round, isForWrite: isForWrite)
-        return written != nil
+            version: inFlightVersion, round: inFlightVersion == nil ? round : 0, lastNeededRound: round,
+            isForWrite: isForWrite)
+        return inFlightVersion != nil
     }
 
     /// Returns the claim to send with this round, and records it as sent. Returns `nil` if no key needs a claim.
@@ -97,12 +100,12 @@ struct VersionClaims: Sendable {
         if let index = openClaims.firstIndex(where: { $0.round == round }) { openClaims[index].isConfirmed = true }
     }
 
-    /// Stops waiting for the claims that are confirmed or whose round is at most `abandoned`, in the order of their
-    /// rounds. The unconfirmed claims among them are dropped, so their keys are attested locally.
-    mutating func closeRounds(abandoningUpTo abandoned: UInt64) {
+    /// Stops waiting for the claims that are confirmed or whose round is at most `lastAbandonedRound`, in the order of
+    /// their rounds. The unconfirmed claims among them are dropped, so their keys are attested locally.
+    mutating func closeRounds(abandoningUpTo lastAbandonedRound: UInt64) {
         var closed = 0
         for claim in openClaims {
-            guard claim.isConfirmed || claim.round <= abandoned else { break }
+            guard claim.isConfirmed || claim.round <= lastAbandonedRound else { break }
             if !claim.isConfirmed {
                 for key in claim.keys where entries[key]?.round == claim.round { entries[key] = nil }
             }

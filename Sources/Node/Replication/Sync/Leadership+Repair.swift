@@ -8,7 +8,7 @@ extension Leadership {
         if repair == nil, replica.mayBeginRepair { startRepair(of: &replica, in: &turn) }
         if let repair, turn.now >= repair.sentAt + replica.settings.resendTimeout(bytes: repair.unacknowledgedBytes) {
             self.repair?.sentAt = turn.now
-            if repair.requestedKeys != nil || repair.requestedRound == repair.round {
+            if repair.requestedKeys != nil || repair.lastWalkRequestRound == repair.round {
                 sendRepairRequest(of: &replica, in: &turn)
             }
             resendPages(repair, of: &replica, in: &turn)
@@ -63,7 +63,7 @@ extension Leadership {
         } else {
             // Mark this moment in the recent changes, so that this node's versions as of the request remain available
             // even if it writes before the response arrives.
-            replica.markRecentChanges(store: turn.store)
+            replica.setRecentChangesMark(store: turn.store)
             let requestedKeys = replica.recentChanges.list(buckets: buckets, atMark: true).map(\.key)
             repair = Repair(
                 member: member, buckets: buckets, requestedKeys: requestedKeys, round: replica.newSyncRound(),
@@ -81,7 +81,7 @@ extension Leadership {
                 round: repair.round, buckets: repair.buckets, asOfPromise: false, keys: keys)
         } else {
             outgoingRequest = .walk(round: repair.round, buckets: repair.bucketsToWalk, after: repair.walkPosition)
-            self.repair?.requestedRound = repair.round
+            self.repair?.lastWalkRequestRound = repair.round
         }
         replica.send(outgoingRequest, to: replica.electorate.nodes[repair.member], in: &turn)
     }
@@ -161,7 +161,7 @@ extension Leadership {
             if repair.memberHasNoMoreKeys, !repair.unacknowledgedPages.isEmpty {
                 compareRepairPage(WalkPage(entries: [], next: nil), of: &replica, in: &turn)
                 repairDifferingKeys(window, of: &replica, in: &turn)
-            } else if repair.requestedRound != repair.round {
+            } else if repair.lastWalkRequestRound != repair.round {
                 // The next page is requested even if nothing differs. Comparing one page per response leaves time for
                 // other work.
                 sendRepairRequest(of: &replica, in: &turn)
@@ -271,13 +271,13 @@ extension Leadership {
     private mutating func compareDigests(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard isIdle, turn.now >= digestsComparedAt + 16 * replica.settings.electionTimeout else { return }
         digestsComparedAt = turn.now
-        replica.sendToOthers(.digest(round: proposals.next), in: &turn)
+        replica.sendToOthers(.digest(round: proposals.nextSequence), in: &turn)
     }
 
-    private var isIdle: Bool { proposals.retained.isEmpty && copies.isEmpty && repair == nil && knowsAllKeys }
+    private var isIdle: Bool { proposals.retained.isEmpty && copiesForMove.isEmpty && repair == nil && knowsAllKeys }
 
     mutating func handleDigest(_ round: UInt64, _ digest: PartitionDigest, by index: Int, store: some ReplicaStore) {
-        guard isIdle, proposals.next == round, peers[index].hasPromised else { return }
+        guard isIdle, proposals.nextSequence == round, peers[index].hasPromised else { return }
         peers[index].lackingBuckets |= store.digest.differing(from: digest)
     }
 }

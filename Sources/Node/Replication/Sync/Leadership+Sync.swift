@@ -62,8 +62,8 @@ extension Leadership {
         peers[index].repairAllowedAt = turn.now + 4 * replica.settings.electionTimeout
         let member = Electorate.bit(at: index)
         guard let sync, sync.isWalking, !sync.isWalkFinished, sync.participants & member != 0 else { return }
-        let outside = replica.reachable & ~sync.participants
-        if peers.indices.contains(where: { peers[$0].hasPromised && outside & Electorate.bit(at: $0) != 0 }) {
+        let nonParticipants = replica.reachable & ~sync.participants
+        if peers.indices.contains(where: { peers[$0].hasPromised && nonParticipants & Electorate.bit(at: $0) != 0 }) {
             return restart(sync, of: &replica, in: &turn)
         }
         peers[index].lackingBuckets |= sync.bucketsToWalk
@@ -143,7 +143,7 @@ extension Leadership {
         guard let unresolvedCount = sync?.unresolvedKeys.count, unresolvedCount < window,
             let pages = sync?.takePages(replica.electorate, leader: ownBit, peers: peers)
         else { return }
-        var comparedUpTo = pages.horizon
+        var comparedUpTo = pages.rangeEnd
         for listed in pages.listed {
             resolveKey(listed, of: &replica, in: &turn)
             if let count = sync?.unresolvedKeys.count, count >= window {
@@ -203,8 +203,10 @@ extension Leadership {
 
     // MARK: - Completing the sync
 
-    mutating func keyResolvedInSync(_ key: Key, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>)
-    {
+    /// Handles a key whose chosen record is now known, and continues the sync if it was waiting for that key.
+    mutating func handleSyncKeyResolved(
+        _ key: Key, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
+    ) {
         guard sync != nil, sync?.unresolvedKeys.remove(key) != nil, sync?.isResolvingKeys == false else { return }
         resolveRecentKeys(of: &replica, in: &turn)
         compareSyncPages(of: &replica, in: &turn)
@@ -223,7 +225,7 @@ extension Leadership {
         knownKeys.markComplete()
         replica.recentChanges.recordSyncCompleted()
         turn.output.statusChanged = true
-        respondToCommittedReads(in: &turn)
+        respondToUnblockedReads(in: &turn)
     }
 
     mutating func tickSync(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
@@ -237,7 +239,7 @@ extension Leadership {
         guard isResendDue || sync.isWalkFinished else { return }
         // If resolving a key was abandoned, after a rejected write or a lost query, the key is queried again.
         for key in sync.unresolvedKeys.sorted().prefix(replica.settings.syncWindow)
-        where !proposals.isInFlight(key) && copies[key] == nil && !isLocked(key) {
+        where !proposals.isInFlight(key) && copiesForMove[key] == nil && !isLocked(key) {
             query(key, of: &replica, in: &turn)
         }
     }

@@ -63,7 +63,7 @@ struct RecentChanges: Sendable {
     }
 
     /// Adds one change. O(1) amortised.
-    mutating func record(_ key: Key, from before: Version?, to after: Version?) {
+    mutating func addChange(_ key: Key, from before: Version?, to after: Version?) {
         // Without this reservation, the array would grow to twice the size that it ever needs, in every partition.
         if changesSinceMark.count == capacity { changesSinceMark.reserveCapacity(2 * capacity + 1) }
         changesSinceMark.append(Change(key: key, before: before, after: after))
@@ -111,7 +111,7 @@ struct RecentChanges: Sendable {
     }
 
     /// The newest remembered version of the key; `nil` when there is none. O(capacity).
-    func newest(of key: Key) -> Version? {
+    func newestVersion(of key: Key) -> Version? {
         let remembered = (changesBeforeMark + changesSinceMark).lazy.filter { $0.key == key }.compactMap(\.after).max()
         let amongDropped = droppedChanges.lazy.filter { $0.key == key }.compactMap(\.version).max()
         return [remembered, amongDropped].compactMap { $0 }.max()

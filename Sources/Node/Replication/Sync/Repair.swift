@@ -15,7 +15,7 @@ struct Repair: Sendable {
     /// The ID of the current request to the member, which the response repeats. Not a count of passes over the keys.
     var round: UInt64
     /// The last `round` in which a page of the walk was requested from the member.
-    var requestedRound: UInt64 = 0
+    var lastWalkRequestRound: UInt64 = 0
     var walkPosition: Key?
     /// Whether the member has no records beyond `walkPosition`, except those that this leader has sent since. The
     /// member's pages then no longer need to be requested.
@@ -50,7 +50,7 @@ struct Repair: Sendable {
         let maximumCopies: Int
         /// The limit for the total size of the copied values; a single larger value is still sent. The limit is small
         /// because clients' writes wait behind the copies in flight, and up to eight partitions may be sending copies
-        /// at once.
+        /// concurrently.
         let maximumBytes: Int
 
         init(_ settings: MachineSettings, hasNoClientLoad: Bool) {
@@ -111,8 +111,9 @@ struct Repair: Sendable {
     /// differ are repaired.
     mutating func compare(_ ours: WalkPage, _ theirs: WalkPage, round next: UInt64) {
         let comparedUpTo = [ours.next, theirs.next].compactMap { $0 }.min()
-        let isConsumed = theirs.entries.last.map { last in comparedUpTo.map { last.key <= $0 } ?? true } ?? true
-        if theirs.next == nil, isConsumed { memberHasNoMoreKeys = true }
+        let areTheirEntriesCompared =
+            theirs.entries.last.map { last in comparedUpTo.map { last.key <= $0 } ?? true } ?? true
+        if theirs.next == nil, areTheirEntriesCompared { memberHasNoMoreKeys = true }
         differingKeys = ours.differing(from: theirs, upTo: comparedUpTo).reversed()
         walkPosition = comparedUpTo
         isWalkFinished = comparedUpTo == nil
@@ -140,8 +141,8 @@ struct Repair: Sendable {
 }
 
 extension WalkPage {
-    /// The versions in `theirs` of all keys in which the pages differ, in ascending order, up to `horizon`.
-    fileprivate func differing(from theirs: WalkPage, upTo horizon: Key?) -> [RecentVersions.Entry] {
+    /// The versions in `theirs` of all keys in which the pages differ, in ascending order, up to `rangeEnd`.
+    fileprivate func differing(from theirs: WalkPage, upTo rangeEnd: Key?) -> [RecentVersions.Entry] {
         let (ours, theirs) = (entries, theirs.entries)
         var result: [RecentVersions.Entry] = []
         var (left, right) = (0, 0)
@@ -153,7 +154,7 @@ extension WalkPage {
             } else {
                 key = theirs[right].key
             }
-            if let horizon, horizon < key { break }
+            if let rangeEnd, rangeEnd < key { break }
             if left < ours.count, ours[left].key == key {
                 our = ours[left].version
                 left += 1

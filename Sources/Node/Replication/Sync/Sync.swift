@@ -62,11 +62,11 @@ struct Sync: Sendable {
 
     /// Removes the pages and merges them.
     /// - Returns: in `listed`, each key in the range that all pages cover, with each participant's version. In
-    ///   `horizon`, the inclusive end of that range, or `nil` if no pages follow. The whole result is `nil` until every
-    ///   participant has sent a page or abstained, and enough have sent a page to guarantee that the pages contain
-    ///   every chosen record.
+    ///   `rangeEnd`, the inclusive end of that range, or `nil` if no pages follow. The whole result is `nil` until
+    ///   every participant has sent a page or abstained, and enough have sent a page to guarantee that the pages
+    ///   contain every chosen record.
     mutating func takePages(_ electorate: Electorate, leader: Electorate.Set, peers: [PeerProgress]) -> (
-        listed: [KeyVersions], horizon: Key?
+        listed: [KeyVersions], rangeEnd: Key?
     )? {
         let responded = pages.keys.reduce(0) { $0 | Electorate.bit(at: $1) }
         guard responded | abstaining == participants, responded & leader != 0 else { return nil }
@@ -78,11 +78,11 @@ struct Sync: Sendable {
             guard electorate.intersectsEveryWriteQuorum(covered) else { return nil }
         }
         abstaining = 0
-        let horizon = pages.values.compactMap(\.next).min()
+        let rangeEnd = pages.values.compactMap(\.next).min()
         var all: [(key: Key, index: Int, version: Version)] = []
         for index in pages.keys.sorted() {
             for entry in pages[index]?.entries ?? [] {
-                if let horizon, horizon < entry.key { break }
+                if let rangeEnd, rangeEnd < entry.key { break }
                 all.append((entry.key, index, entry.version))
             }
         }
@@ -96,6 +96,6 @@ struct Sync: Sendable {
                 KeyVersions(key: all[start].key, versions: all[start..<end].map { ($0.index, $0.version) }))
             start = end
         }
-        return (keysToResolve, horizon)
+        return (keysToResolve, rangeEnd)
     }
 }

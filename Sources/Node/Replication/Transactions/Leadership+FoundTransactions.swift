@@ -109,7 +109,7 @@ extension Leadership {
         }
         guard !written.isEmpty else { return proposeTransactionRecord(of: &replica, in: &turn) }
         let writes = written.sorted().enumerated().map { offset, key in
-            let version = Version(ballot: ballot, sequence: proposals.next + UInt64(offset))
+            let version = Version(ballot: ballot, sequence: proposals.nextSequence + UInt64(offset))
             // A key that was overwritten after the transaction keeps the later value.
             return KeyRecord(
                 key: key,

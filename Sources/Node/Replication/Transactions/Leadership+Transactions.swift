@@ -21,7 +21,7 @@ extension Leadership {
         guard transactions.areInheritedResolved else { return waiters.park(waiting, on: firstKey) }
         guard !transactions.isFull || !transaction.isWrite else { return waiters.park(waiting, on: .transactionRecord) }
         var waiting = waiting
-        guard !claimVersions(&waiting, transaction.inputKeys, of: &replica) else { return }
+        guard !deferForVersionClaim(&waiting, transaction.inputKeys, of: &replica) else { return }
         let isWrite = transaction.isWrite
         for key in transaction.keys {
             // Queue behind the operations that already wait for the key. They would otherwise starve.
@@ -79,9 +79,9 @@ extension Leadership {
         // Several keys are deleted together, so that they share a disk sync. The deletes count as waiting operations,
         // so they must leave capacity for other clients.
         let capacity = max((replica.settings.maximumWaiting / 2 - waiters.count - proposals.unchosenCount) / 2, 1)
-        let idle = expired.filter { !isLocked($0.key) && !proposals.isInFlight($0.key) }.prefix(capacity)
-        waiters.park(waiting, on: (idle.last ?? expired[expired.count - 1]).key)
-        for (key, record) in idle { proposeExpiry(of: key, at: record.expiresAt, of: &replica, in: &turn) }
+        let expirable = expired.filter { !isLocked($0.key) && !proposals.isInFlight($0.key) }.prefix(capacity)
+        waiters.park(waiting, on: (expirable.last ?? expired[expired.count - 1]).key)
+        for (key, record) in expirable { proposeExpiry(of: key, at: record.expiresAt, of: &replica, in: &turn) }
     }
 
     private mutating func evaluateTransaction(
@@ -99,7 +99,7 @@ extension Leadership {
             guard let key = operation.key else { continue }
             switch Decision(operation, current: records[key], wallMilliseconds: waiting.wallMilliseconds) {
             case .write(let value, let expiresAt, let number):
-                let version = Version(ballot: ballot, sequence: proposals.next + UInt64(writes.count))
+                let version = Version(ballot: ballot, sequence: proposals.nextSequence + UInt64(writes.count))
                 let record = Record(key: key, version: version, value: value, expiresAt: expiresAt)
                 if writes.isEmpty { writes.reserveCapacity(operations.count) }
                 writes.append(KeyRecord(key: key, record: record))
@@ -118,7 +118,7 @@ extension Leadership {
             return finish(waiting, .rejected(rejection), in: &turn)
         }
         guard
-            transaction.isRemoval
+            transaction.putsOnlyRemoveData
                 || !writes.contains(where: { replica.lacksSpace(for: $0.key, value: $0.record.value) })
         else {
             return finish(waiting, .rejected(.full), in: &turn)
@@ -142,7 +142,7 @@ extension Leadership {
         _ entry: Register.Entry, _ outcome: Outcome, operation: UInt64?, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
     ) {
-        let first = proposals.next
+        let first = proposals.nextSequence
         for (index, write) in entry.writes.enumerated() {
             proposals.append(
                 Proposals.Proposal(
@@ -154,7 +154,7 @@ extension Leadership {
         transactions.lock(entry.expected.map(\.key))
         transactions.add(
             Transactions.OpenTransaction(
-                entry: entry, operation: operation, outcome: outcome, writes: first..<proposals.next))
+                entry: entry, operation: operation, outcome: outcome, writes: first..<proposals.nextSequence))
         proposeTransactionRecord(of: &replica, in: &turn)
     }
 
@@ -166,12 +166,13 @@ extension Leadership {
         transactions.outdatedMembers = 0
         transactions.markAllListed()
         // A member that lacks the previous transaction record gets this one instead.
-        if let previous = transactions.newestRecord?.version.sequence, proposals.retained.contains(previous) {
+        if let previous = transactions.newestTransactionRecord?.version.sequence, proposals.retained.contains(previous)
+        {
             proposals.acknowledge(previous, by: replica.electorate.allNodes)
         }
         let register = Register(
-            version: Version(ballot: ballot, sequence: proposals.next), entries: transactions.open.map(\.entry))
-        transactions.newestRecord = register
+            version: Version(ballot: ballot, sequence: proposals.nextSequence), entries: transactions.open.map(\.entry))
+        transactions.newestTransactionRecord = register
         proposals.append(
             Proposals.Proposal(
                 key: .transactionRecord, record: nil, acks: 0, operation: nil, counterValue: nil,
@@ -188,7 +189,7 @@ extension Leadership {
         acks: Electorate.Set, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         transactions.isRecordInFlight = false
-        transactions.lastChosenRecord = transactions.newestRecord
+        transactions.chosenTransactionRecord = transactions.newestTransactionRecord
         transactions.takeover = .complete
         transactions.idleSince = turn.now
         turn.output.statusChanged = true
@@ -276,7 +277,7 @@ extension Leadership {
     mutating func tickTransactions(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         resolveInheritedTransactions(of: &replica, in: &turn)
         guard transactions.isTakeoverComplete, transactions.open.isEmpty,
-            transactions.outdatedMembers != 0 || transactions.newestRecord?.entries.isEmpty == false,
+            transactions.outdatedMembers != 0 || transactions.newestTransactionRecord?.entries.isEmpty == false,
             turn.now >= transactions.idleSince + Self.emptyRecordDelayMilliseconds, plannedStepDown == nil
         else { return }
         proposeTransactionRecord(of: &replica, in: &turn)
@@ -289,7 +290,8 @@ extension Leadership {
     /// Whether an empty transaction record should precede a leadership transfer. Otherwise the successor would roll the
     /// finished transactions forward again, which needs too much space on a full disk and too much time on a slow link.
     var hasLargeFinishedTransactionRecord: Bool {
-        transactions.isTakeoverComplete && transactions.open.isEmpty && transactions.newestRecord?.isLarge == true
+        transactions.isTakeoverComplete && transactions.open.isEmpty
+            && transactions.newestTransactionRecord?.isLarge == true
     }
 
     /// Whether the only unchosen proposal is an empty transaction record. No client waits for that record, so a

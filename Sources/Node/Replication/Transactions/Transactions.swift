@@ -55,9 +55,9 @@ struct Transactions: Sendable {
     /// For each key, the newest write that has not been proposed to the members yet.
     var withheldWrites: [Key: Record] = [:]
     /// This leader's newest transaction record.
-    var newestRecord: Register?
+    var newestTransactionRecord: Register?
     /// This leader's newest transaction record that is on a write quorum.
-    var lastChosenRecord: Register?
+    var chosenTransactionRecord: Register?
     /// Whether a transaction record is in flight.
     var isRecordInFlight = false
     /// The members whose transaction record is corrupt, or lists transactions that the other members may not know. This
@@ -85,7 +85,9 @@ struct Transactions: Sendable {
     /// O(keys).
     var referencedKeys: Set<Key> {
         var referenced: Set<Key> = []
-        for entries in [open.map(\.entry), newestRecord?.entries ?? [], lastChosenRecord?.entries ?? []] {
+        for entries in [
+            open.map(\.entry), newestTransactionRecord?.entries ?? [], chosenTransactionRecord?.entries ?? [],
+        ] {
             for entry in entries { referenced.formUnion(entry.expected.lazy.map(\.key)) }
         }
         return referenced
@@ -155,17 +157,18 @@ struct Transactions: Sendable {
 
     func checkInvariants(proposals: Proposals) -> [String] {
         var check = Invariants()
-        let last = newestRecord?.version.sequence ?? 0
+        let last = newestTransactionRecord?.version.sequence ?? 0
         check.require(
-            isRecordInFlight == (last >= proposals.firstUnchosen && last < proposals.next && !proposals.isChosen(last)),
+            isRecordInFlight
+                == (last >= proposals.firstUnchosen && last < proposals.nextSequence && !proposals.isChosen(last)),
             else: "the register and its proposal disagree on whether it is in flight")
         if open.isEmpty, locks.isEmpty, withheldWrites.isEmpty, keyCount == 0, bytes == 0 { return check.violations }
-        var (openKeyCount, size, locked) = (0, 0, 0)
+        var (openKeyCount, size, lockCount) = (0, 0, 0)
         for transaction in open {
             openKeyCount += transaction.entry.expected.count
             size += transaction.entry.bytes
             guard !transaction.isChosen else { continue }
-            locked += transaction.entry.expected.count
+            lockCount += transaction.entry.expected.count
             check.require(isRecordInFlight, else: "a transaction waits although no register is in flight")
             check.require(
                 transaction.writes.allSatisfy {
@@ -176,7 +179,7 @@ struct Transactions: Sendable {
         check.require(
             openKeyCount == keyCount && size == bytes, else: "the register's size does not match its transactions")
         check.require(
-            !areInheritedResolved || locks.values.reduce(0, +) == locked,
+            !areInheritedResolved || locks.values.reduce(0, +) == lockCount,
             else: "the locks do not match the unchosen transactions")
         check.require(
             withheldWrites.keys.allSatisfy { locks[$0] != nil }, else: "the key of a held write is not locked")

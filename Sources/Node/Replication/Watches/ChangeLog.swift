@@ -47,6 +47,7 @@ struct ChangeLog: Sendable {
         lastRequestAt = now
     }
 
+    /// Whether a proposal that was made before the log was created has yet to be appended.
     var awaitsEarlierProposals: Bool { nextSequence <= lastSequenceBeforeCreation }
 
     /// Records a watch request for the keys with this prefix.
@@ -56,9 +57,10 @@ struct ChangeLog: Sendable {
             prefixes.removePrefixes(unwatchedSince: now - min(now, Self.idleTimeout))
         }
         lastRequestAt = now
-        prefixes.watch(prefix, floor: startVersion, now: now)
+        prefixes.watch(prefix, logStart: startVersion, now: now)
     }
 
+    /// Adds a version to `unverifiedVersions`. Its check is complete once this confirmation round is confirmed.
     mutating func beginLaterLeaderCheck(_ version: Version, until round: UInt64) {
         if unverifiedVersions.count >= Self.maximumUnverifiedVersions { unverifiedVersions = [:] }
         unverifiedVersions[version] = round

@@ -103,8 +103,8 @@ extension Leadership {
             case .corrupt: return .corrupt
             case .unreadable: return .unreadable
             }
-            guard let chosen = effectiveRecords(of: entries, me: replica.localNode) else { return .absent }
-            found += chosen.filter { $0.version <= floor }.map { ChosenChange(key: change.key, record: $0) }
+            guard let effective = effectiveRecords(of: entries, localNode: replica.localNode) else { return .absent }
+            found += effective.filter { $0.version <= floor }.map { ChosenChange(key: change.key, record: $0) }
         }
         found.sort { $0.record.version < $1.record.version }
         changeLog?.prepend(found, downTo: version)
@@ -156,23 +156,25 @@ extension Leadership {
     /// The only records that never took effect are those newer than the restamped version. If another leader wrote the
     /// successor, this node cannot determine which record that leader based it on, unless both records have the same
     /// value.
-    private func effectiveRecords(of entries: [RecentRecords.Entry], me: NodeID) -> [Record]? {
-        var chosen: [Record] = []
-        var later: RecentRecords.Entry?
+    private func effectiveRecords(of entries: [RecentRecords.Entry], localNode: NodeID) -> [Record]? {
+        var effective: [Record] = []
+        var laterEntry: RecentRecords.Entry?
         for entry in entries.reversed() {
             let record = entry.record
-            if let later {
-                var successor = later.record.version
-                if case .restamped(let original) = later.origin { successor = original }
-                if record.version > successor { continue }
-                if successor.ballot != record.version.ballot, !record.hasContent(sameAs: later.record) {
-                    guard case .written = later.origin, later.record.version.ballot.node == me else { return nil }
+            if let laterEntry {
+                var successorVersion = laterEntry.record.version
+                if case .restamped(let original) = laterEntry.origin { successorVersion = original }
+                if record.version > successorVersion { continue }
+                if successorVersion.ballot != record.version.ballot, !record.hasContent(sameAs: laterEntry.record) {
+                    guard case .written = laterEntry.origin, laterEntry.record.version.ballot.node == localNode else {
+                        return nil
+                    }
                 }
             }
-            chosen.append(record)
-            later = entry
+            effective.append(record)
+            laterEntry = entry
         }
-        return chosen
+        return effective
     }
 
     // MARK: - The change log
@@ -180,14 +182,14 @@ extension Leadership {
     private mutating func beginLog(now: UInt64) {
         if changeLog == nil {
             changeLog = ChangeLog(
-                ballot: ballot, nextSequence: proposals.firstUnchosen, lastProposedSequence: proposals.next - 1,
+                ballot: ballot, nextSequence: proposals.firstUnchosen, lastProposedSequence: proposals.nextSequence - 1,
                 now: now)
         }
         changeLog?.isProvisional = false
     }
 
     /// Starts the log before the first proposal, so that it can continue the previous leader's log.
-    mutating func beginProvisionalLog(of replica: inout ReplicaState) {
+    mutating func beginProvisionalChangeLog(of replica: inout ReplicaState) {
         replica.logTransfer.follow(ballot)
         guard replica.logTransfer.isEnabled else { return }
         beginLog(now: electedAt)
@@ -205,7 +207,7 @@ extension Leadership {
     /// Saves the log for the next leader, unless a proposal that the log lacks could still be committed.
     func saveLogForNextLeader(of replica: inout ReplicaState) {
         guard replica.logTransfer.isEnabled, let changeLog, !changeLog.isProvisional,
-            changeLog.nextSequence == proposals.next
+            changeLog.nextSequence == proposals.nextSequence
         else { return }
         // The size limit is derived from the `recentChanges` setting, so it is lower in a cluster with more partitions.
         // This matters because a node that shuts down sends the logs of all partitions that it leads over the same peer

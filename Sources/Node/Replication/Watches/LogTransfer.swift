@@ -41,7 +41,7 @@ struct LogTransfer: Sendable {
         var isHistoryTaken = false
 
         /// Whether every write quorum contains a replica that followed no leader later than `last`.
-        func directlyFollows(_ last: Ballot, _ electorate: Electorate) -> Bool {
+        func provesNoLeaderAfter(_ last: Ballot, _ electorate: Electorate) -> Bool {
             var witnesses: Electorate.Set = 0
             for (node, leader) in followedBallots where leader <= last { witnesses |= electorate.bit(of: node) }
             return electorate.intersectsEveryWriteQuorum(witnesses)
@@ -100,7 +100,7 @@ struct LogTransfer: Sendable {
     /// Returns `nil` before that, and after the log has been taken.
     mutating func takeHistory(_ electorate: Electorate) -> ChangeHistory? {
         guard let current = election, !current.isHistoryTaken, let end = current.history?.lastVersions.last,
-            current.directlyFollows(end.ballot, electorate)
+            current.provesNoLeaderAfter(end.ballot, electorate)
         else { return nil }
         election?.history = nil
         election?.isHistoryTaken = true
@@ -117,7 +117,7 @@ struct LogTransfer: Sendable {
         guard let election, end.ballot < election.ballot, Self.quorumsIntersect(membership, epoch: end.epoch) else {
             return false
         }
-        if election.directlyFollows(end.ballot, electorate) { return true }
+        if election.provesNoLeaderAfter(end.ballot, electorate) { return true }
         return electorate.nodes.contains { election.followedBallots[$0] == nil && !disconnected.contains($0) }
             ? nil : false
     }

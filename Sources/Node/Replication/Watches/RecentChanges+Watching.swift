@@ -104,11 +104,13 @@ extension RecentChanges {
         for (_, entry) in records.entriesByVersion(after: version) {
             if case .restamped(let original) = entry.origin { stored.insert(original) }
         }
-        func isMissedByWatcher(_ candidate: Version) -> Bool { candidate > version && candidate.ballot < ballot }
-        guard unseenChanges.versions.allSatisfy({ !isMissedByWatcher($0) || stored.contains($0) }) else { return false }
-        let missedByWatcher = stored.filter(isMissedByWatcher).sorted()
-        guard !missedByWatcher.isEmpty else { return hasSeenChange(of: version) }
-        return missedByWatcher.enumerated().allSatisfy { index, next in
+        func isUnreportedEarlierWrite(_ candidate: Version) -> Bool { candidate > version && candidate.ballot < ballot }
+        guard unseenChanges.versions.allSatisfy({ !isUnreportedEarlierWrite($0) || stored.contains($0) }) else {
+            return false
+        }
+        let unreportedWrites = stored.filter(isUnreportedEarlierWrite).sorted()
+        guard !unreportedWrites.isEmpty else { return hasSeenChange(of: version) }
+        return unreportedWrites.enumerated().allSatisfy { index, next in
             next.ballot == version.ballot && next.sequence == version.sequence + UInt64(index) + 1
         }
     }

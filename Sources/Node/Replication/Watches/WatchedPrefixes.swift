@@ -11,7 +11,7 @@ struct WatchedPrefixes: Sendable {
     static let maximumBytes = 64 << 10
 
     /// The watched prefixes, each with the time of its last watch request. For each prefix, `entries` has every dropped
-    /// change whose version is newer than the prefix's `floor`.
+    /// change whose version is newer than the prefix's `logStart`.
     private var prefixes: [[UInt8]: (floor: Version, requestedAt: UInt64)] = [:]
     /// The dropped changes of the watched prefixes, in ascending order of versions.
     private var entries: [ChosenChange] = []
@@ -21,14 +21,14 @@ struct WatchedPrefixes: Sendable {
     private var newestDroppedVersion = Version.zero
 
     /// Records a watch request for the keys with this prefix.
-    /// - Parameter floor: the version at which the log starts.
-    mutating func watch(_ prefix: [UInt8], floor: Version, now: UInt64) {
+    /// - Parameter logStart: the version at which the log starts.
+    mutating func watch(_ prefix: [UInt8], logStart: Version, now: UInt64) {
         // A watcher of all keys would only displace the changes that other watchers need.
         guard !prefix.isEmpty else { return }
         if let index = prefixes.index(forKey: prefix) {
             prefixes.values[index].requestedAt = now
         } else if prefixes.count < Self.maximumPrefixes {
-            prefixes[prefix] = (max(floor, newestDroppedVersion), now)
+            prefixes[prefix] = (max(logStart, newestDroppedVersion), now)
         }
     }
 
@@ -65,9 +65,11 @@ struct WatchedPrefixes: Sendable {
 
     /// Returns the changes of a prefix after `version` and up to the version at which the log starts; `nil` if a change
     /// may be missing.
-    func changes(of prefix: [UInt8], after version: Version, upTo floor: Version) -> [ChosenChange]? {
+    func changes(of prefix: [UInt8], after version: Version, upTo logStart: Version) -> [ChosenChange]? {
         guard prefixes.contains(where: { $0.value.floor <= version && prefix.starts(with: $0.key) }) else { return nil }
-        return entries.filter { $0.record.version > version && $0.record.version <= floor && $0.key.hasPrefix(prefix) }
+        return entries.filter {
+            $0.record.version > version && $0.record.version <= logStart && $0.key.hasPrefix(prefix)
+        }
     }
 }
 

@@ -38,7 +38,7 @@ extension Leadership {
         knownKeys.insert(key)
         if !queries.isEmpty { queries[key] = nil }
         wake(key, of: &replica, in: &turn)
-        keyResolvedInSync(key, of: &replica, in: &turn)
+        handleSyncKeyResolved(key, of: &replica, in: &turn)
     }
 
     /// Queries the other members for a key whose local record has failed verification.
@@ -52,7 +52,7 @@ extension Leadership {
     // MARK: - Querying
 
     mutating func query(_ key: Key, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
-        guard queries[key] == nil, copies[key] == nil else { return }
+        guard queries[key] == nil, copiesForMove[key] == nil else { return }
         queries[key] = KeyQuery(round: replica.newQueryRound(), sentAt: turn.now)
         sendQuery(key, of: &replica, in: &turn)
     }
@@ -173,7 +173,7 @@ extension Leadership {
         _ key: Key, _ record: Record, holders: Electorate.Set, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
     ) {
-        copies[key] = KeyCopy(record: record, acks: holders & ~ownBit, sentAt: turn.now)
+        copiesForMove[key] = KeyCopy(record: record, acks: holders & ~ownBit, sentAt: turn.now)
         if replica.storeIfNewer(key, record, store: &turn.store) {
             turn.sendWhenDurable(.copied(key, record.version), to: replica.localNode, replica.header)
         }
@@ -186,10 +186,10 @@ extension Leadership {
         in turn: inout Turn<some ReplicaStore>
     ) {
         peers[index].resendWindow.recordResponse()
-        guard copies[key]?.record.version == version else { return }
-        copies[key]?.acks |= Electorate.bit(at: index)
-        guard let acks = copies[key]?.acks, replica.electorate.isWriteQuorum(acks) else { return }
-        copies[key] = nil
+        guard copiesForMove[key]?.record.version == version else { return }
+        copiesForMove[key]?.acks |= Electorate.bit(at: index)
+        guard let acks = copiesForMove[key]?.acks, replica.electorate.isWriteQuorum(acks) else { return }
+        copiesForMove[key] = nil
         markPossiblyMissing(key, on: replica.electorate.allNodes & ~acks)
         guard !proposals.isInFlight(key) else { return }
         markKnown(key, of: &replica, in: &turn)
@@ -200,7 +200,7 @@ extension Leadership {
     /// Resends unacknowledged queries and copies in ascending key order, because the random order of a dictionary would
     /// make runs irreproducible.
     mutating func resendQueriesAndCopies(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
-        guard !queries.isEmpty || !copies.isEmpty else { return }
+        guard !queries.isEmpty || !copiesForMove.isEmpty else { return }
         let (now, timeout) = (turn.now, replica.settings.retransmitTimeout)
         let overdueKeys = queries.filter { _, query in
             now >= query.sentAt + timeout && !queryResponses.isRequestQueued(query.round, now: now, timeout: timeout)
@@ -215,18 +215,18 @@ extension Leadership {
                 sendQuery(key, of: &replica, in: &turn)
             }
         }
-        if !copies.isEmpty { resendCopies(of: &replica, in: &turn) }
+        if !copiesForMove.isEmpty { resendCopies(of: &replica, in: &turn) }
     }
 
     private mutating func resendCopies(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         var round = ResendRound(peers, among: replica.reachable & ~ownBit, now: turn.now)
-        for key in copies.keys.sorted() {
+        for key in copiesForMove.keys.sorted() {
             guard round.membersWithBudget != 0 else { break }
-            guard let copy = copies[key], case let bytes = copy.record.value?.count ?? 0,
+            guard let copy = copiesForMove[key], case let bytes = copy.record.value?.count ?? 0,
                 turn.now >= copy.sentAt + replica.settings.resendTimeout(bytes: bytes),
                 case let missing = round.membersWithBudget & ~copy.acks, missing != 0
             else { continue }
-            copies[key]?.sentAt = turn.now
+            copiesForMove[key]?.sentAt = turn.now
             replica.sendToOthers(.copy(key, copy.record), among: missing, in: &turn)
             round.spend(bytes, on: missing)
         }

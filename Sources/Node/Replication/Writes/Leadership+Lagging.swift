@@ -36,8 +36,8 @@ extension Leadership {
     /// nothing to itself, so resends cannot reveal that its own disk is slow. O(1) per proposal.
     mutating func measureLocalDiskWait(now: UInt64) {
         var sequence = max(proposals.retained.lowerBound, localDiskWait.sequence)
-        while sequence < proposals.next, proposals.acks(of: sequence) & ownBit != 0 { sequence += 1 }
-        if sequence != localDiskWait.sequence || sequence == proposals.next {
+        while sequence < proposals.nextSequence, proposals.acks(of: sequence) & ownBit != 0 { sequence += 1 }
+        if sequence != localDiskWait.sequence || sequence == proposals.nextSequence {
             localDiskWait.startedAt = now
             localDiskWait.sequence = sequence
         }

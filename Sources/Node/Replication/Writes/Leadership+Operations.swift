@@ -27,7 +27,7 @@ extension Leadership {
             waiters.addBarrier(
                 WaitingOperation(
                     id: id, operation: operation, wallMilliseconds: wallMilliseconds,
-                    round: confirmation.requestRound(), lastSequence: proposals.next - 1))
+                    round: confirmation.requestRound(), lastSequence: proposals.nextSequence - 1))
         case .get, .put, .delete, .increment, .transaction:
             var waiting = WaitingOperation(id: id, operation: operation, wallMilliseconds: wallMilliseconds)
             if case .get = operation { waiting.round = confirmation.requestRound() }
@@ -58,7 +58,8 @@ extension Leadership {
             return waiters.park(waiting, on: key)
         }
         if let blindWrite = Decision(unconditional: waiting.operation) {
-            if replica.claims.delaysWrites(of: key), claimVersions(&waiting, CollectionOfOne(key), of: &replica) {
+            if replica.claims.delaysWrites(of: key), deferForVersionClaim(&waiting, CollectionOfOne(key), of: &replica)
+            {
                 return
             }
             return apply(blindWrite, to: waiting, key, current: nil, of: &replica, in: &turn)
@@ -67,7 +68,7 @@ extension Leadership {
             waiters.park(waiting, on: key)
             return query(key, of: &replica, in: &turn)
         }
-        guard !claimVersions(&waiting, CollectionOfOne(key), of: &replica) else { return }
+        guard !deferForVersionClaim(&waiting, CollectionOfOne(key), of: &replica) else { return }
         guard isWrite || isConfirmed(waiting) else { return waiters.awaitConfirmation(waiting) }
         let found =
             transactions.withheldWrites[key].map { .verified($0) } ?? lookUp(key, for: waiting, of: &replica, in: &turn)
@@ -119,7 +120,9 @@ extension Leadership {
         if waiting.round == nil { waiting.round = confirmation.requestRound() }
         guard isConfirmed(waiting) else { return waiters.awaitConfirmation(waiting) }
         guard let unchosenKey else { return finish(waiting, outcome, in: &turn) }
-        if !waiters.addRead(.init(id: waiting.id, outcome: outcome, lastAwaitedSequence: proposals.next - 1)) {
+        if !waiters.addPendingRead(
+            .init(id: waiting.id, outcome: outcome, lastAwaitedSequence: proposals.nextSequence - 1))
+        {
             waiters.park(waiting, on: unchosenKey)
         }
     }

@@ -7,7 +7,7 @@ extension Leadership {
         _ key: Key, value: [UInt8]?, expiresAt: UInt64, operation: UInt64? = nil, counterValue: Int64? = nil,
         of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
-        let sequence = proposals.next
+        let sequence = proposals.nextSequence
         let origin = recordWriteOrigin(
             of: key, isClientWrite: operation != nil, recent: &replica.recentChanges, store: turn.store)
         let record = Record(
@@ -25,7 +25,7 @@ extension Leadership {
     mutating func proposeExpiry(
         of key: Key, at expiresAt: UInt64, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
-        expirations[proposals.next] = Expiration(
+        expirations[proposals.nextSequence] = Expiration(
             key: key, expiresAt: expiresAt, valuePrefix: turn.store.record(of: key).value?.value)
         propose(key, value: nil, expiresAt: expiresAt, of: &replica, in: &turn)
     }
@@ -72,7 +72,7 @@ extension Leadership {
         }
         if proposal.key.isTransactionRecord {
             handleChosenTransactionRecord(acks: proposal.acks, of: &replica, in: &turn)
-            return respondToCommittedReads(in: &turn)
+            return respondToUnblockedReads(in: &turn)
         }
         if let id = proposal.operation {
             let electorate = replica.electorate
@@ -91,7 +91,7 @@ extension Leadership {
         if proposals.finishInFlight(proposal.key, chosen: sequence) {
             markKnown(proposal.key, of: &replica, in: &turn)
         }
-        respondToCommittedReads(in: &turn)
+        respondToUnblockedReads(in: &turn)
     }
 
     // MARK: - Trimming and resending
@@ -122,13 +122,13 @@ extension Leadership {
         var round = ResendRound(peers, among: replica.reachable & ~ownBit, now: turn.now)
         var lastSequenceByKey: [Key: UInt64]?
         for sequence in proposals.retained {
-            guard round.membersWithBudget != 0, !isDrained else { break }
+            guard round.membersWithBudget != 0, !isDrainedForStepDown else { break }
             let proposal = proposals[sequence]
             guard proposal.transactionRole != .withheld else { continue }
             guard turn.now >= proposal.sentAt + replica.settings.resendTimeout(bytes: proposal.bytes) else { continue }
             var missing = round.membersWithBudget & ~proposal.acks
             for index in peers.indices
-            where peers[index].votes.isRequestQueued(
+            where peers[index].ackProgress.isRequestQueued(
                 sequence, now: turn.now, timeout: replica.settings.retransmitTimeout)
             {
                 missing &= ~Electorate.bit(at: index)
@@ -136,7 +136,7 @@ extension Leadership {
             guard missing != 0 else { continue }
             if proposal.key.isTransactionRecord {
                 proposals.markResent(sequence, now: turn.now)
-                if let register = transactions.newestRecord {
+                if let register = transactions.newestTransactionRecord {
                     replica.sendToOthers(.register(register), among: missing, in: &turn)
                     round.spend(proposal.bytes, on: missing)
                 }
@@ -144,7 +144,7 @@ extension Leadership {
             }
             if lastSequenceByKey == nil { lastSequenceByKey = proposals.lastSequenceByKey }
             if let newer = lastSequenceByKey?[proposal.key], newer > sequence {
-                inheritVotes(sequence, from: newer, of: &replica, in: &turn)
+                inheritAcks(sequence, from: newer, of: &replica, in: &turn)
                 continue
             }
             proposals.markResent(sequence, now: turn.now)
@@ -169,7 +169,7 @@ extension Leadership {
     /// A superseded proposal is never resent, because it would replace the newer record on a member where the newer
     /// record is corrupt. A member that stored the newer record would not store the older record, so its
     /// acknowledgement applies to both.
-    private mutating func inheritVotes(
+    private mutating func inheritAcks(
         _ sequence: UInt64, from newer: UInt64, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
     ) {
         proposals.acknowledge(sequence, by: proposals.acks(of: newer))

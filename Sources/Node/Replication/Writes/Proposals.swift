@@ -45,14 +45,14 @@ struct Proposals: Sendable {
     /// For each key, the sequence number of the newest proposal that was sent, until that proposal is chosen.
     private var newestInFlightByKey: [Key: UInt64] = [:]
     private(set) var unchosenCount = 0
-    /// The sequence number of the first unchosen proposal, or `next` if all are chosen.
+    /// The sequence number of the first unchosen proposal, or `nextSequence` if all are chosen.
     private(set) var firstUnchosen: UInt64 = 1
 
     /// The sequence number of the next proposal.
-    var next: UInt64 { firstSequence + UInt64(entries.count) }
+    var nextSequence: UInt64 { firstSequence + UInt64(entries.count) }
 
     /// The sequence numbers of the proposals that have not been trimmed.
-    var retained: Range<UInt64> { firstSequence + UInt64(trimmedCount)..<next }
+    var retained: Range<UInt64> { firstSequence + UInt64(trimmedCount)..<nextSequence }
 
     subscript(sequence: UInt64) -> Proposal { entries[position(sequence)] }
 
@@ -102,6 +102,7 @@ struct Proposals: Sendable {
 
     mutating func markResent(_ sequence: UInt64, now: UInt64) { entries[position(sequence)].sentAt = now }
 
+    /// Makes every retained proposal overdue, so that it is resent at the next opportunity to the members that lack it.
     mutating func resendSoon() {
         for position in trimmedCount..<entries.count { entries[position].sentAt = 0 }
     }
@@ -112,7 +113,7 @@ struct Proposals: Sendable {
     /// - Returns: all acknowledgements of the proposal, or `nil` if none is new or the proposal is unknown.
     @discardableResult
     mutating func acknowledge(_ sequence: UInt64, by members: Electorate.Set) -> Electorate.Set? {
-        guard sequence >= firstSequence, sequence < next else { return nil }
+        guard sequence >= firstSequence, sequence < nextSequence else { return nil }
         let position = position(sequence)
         let acks = entries[position].acks | members
         guard acks != entries[position].acks else { return nil }
@@ -124,7 +125,7 @@ struct Proposals: Sendable {
     mutating func markChosen(_ sequence: UInt64) {
         entries[position(sequence)].isChosen = true
         unchosenCount -= 1
-        while firstUnchosen < next, isChosen(firstUnchosen) { firstUnchosen += 1 }
+        while firstUnchosen < nextSequence, isChosen(firstUnchosen) { firstUnchosen += 1 }
     }
 
     /// Marks the key as no longer in flight if this chosen proposal is its newest, and returns whether it did so.
@@ -178,13 +179,13 @@ struct Proposals: Sendable {
     /// Describes each violated invariant. Cost: O(proposals from `firstUnchosen` on). The chosen prefix grows long
     /// while a member is down, so only its last proposal is checked.
     func checkInvariants(electorate: Electorate) -> [String] {
-        guard firstSequence + UInt64(trimmedCount) <= firstUnchosen, firstUnchosen <= next else {
+        guard firstSequence + UInt64(trimmedCount) <= firstUnchosen, firstUnchosen <= nextSequence else {
             return ["the first unchosen proposal \(firstUnchosen) is out of range"]
         }
         if trimmedCount == entries.count, unchosenCount == 0, newestInFlightByKey.isEmpty { return [] }
         var check = Invariants()
-        var (open, inFlight) = (0, 0)
-        for sequence in max(firstSequence, firstUnchosen - 1)..<next {
+        var (countedUnchosen, inFlight) = (0, 0)
+        for sequence in max(firstSequence, firstUnchosen - 1)..<nextSequence {
             let proposal = self[sequence]
             check.require(
                 proposal.isChosen == electorate.isWriteQuorum(proposal.acks),
@@ -197,7 +198,7 @@ struct Proposals: Sendable {
                 proposal.transactionRole != .withheld || proposal.acks == 0,
                 else: "held write \(sequence) is acknowledged")
             guard !proposal.isChosen else { continue }
-            open += 1
+            countedUnchosen += 1
             guard !proposal.key.isTransactionRecord else { continue }
             check.require(proposal.record?.version.sequence == sequence, else: "proposal \(sequence) lacks its record")
             guard proposal.transactionRole != .withheld, let newest = newestInFlightByKey[proposal.key] else {
@@ -206,7 +207,9 @@ struct Proposals: Sendable {
             check.require(sequence <= newest, else: "proposal \(sequence) is newer than its key's newest proposal")
             if sequence == newest { inFlight += 1 }
         }
-        check.require(open == unchosenCount, else: "the unchosen count is \(unchosenCount) instead of \(open)")
+        check.require(
+            countedUnchosen == unchosenCount,
+            else: "the unchosen count is \(unchosenCount) instead of \(countedUnchosen)")
         check.require(inFlight == newestInFlightByKey.count, else: "a key is in flight without an unchosen proposal")
         return check.violations
     }

@@ -14,6 +14,7 @@ struct WaitingOperation: Sendable {
     /// The first confirmation round in which the leader sent its versions of the operation's keys to other replicas for
     /// verification (`VersionClaim`); 0 if it has sent none yet.
     var firstClaimRound: UInt64 = 0
+    /// The number of the operation's keys that have been added to a `VersionClaim` so far.
     var claimedKeyCount: Int = 0
 }
 
@@ -106,10 +107,10 @@ struct WaitingOperations: Sendable {
 
     /// Adds a pending read: an operation whose outcome is determined, but may be sent only once the proposals before it
     /// are chosen. Returns `false` if the pending reads have reached their memory limit.
-    mutating func addRead(_ read: PendingReads.Read) -> Bool { pendingReads.add(read) }
+    mutating func addPendingRead(_ read: PendingReads.Read) -> Bool { pendingReads.add(read) }
 
     /// Takes the next read that depends only on proposals before `sequence`.
-    mutating func takeRead(before sequence: UInt64) -> PendingReads.Read? { pendingReads.take(before: sequence) }
+    mutating func takePendingRead(before sequence: UInt64) -> PendingReads.Read? { pendingReads.take(before: sequence) }
 
     var hasBarriers: Bool { !barriers.isEmpty }
 

@@ -33,10 +33,12 @@ enum RegisterCodec {
         }
     }
 
+    /// The length in bytes. The format, the version and the number of entries take the first 25.
     static func encodedLength(of register: Register) -> Int {
         register.entries.reduce(25) { $0 + encodedEntryLength(of: $1) }
     }
 
+    /// The length in bytes. The two list counts take 8, a key's length takes 2, and an expectation's version 20.
     private static func encodedEntryLength(of entry: Register.Entry) -> Int {
         let expected = entry.expected.reduce(8) { $0 + 22 + $1.key.bytes.count }
         return entry.writes.reduce(expected) {

@@ -42,7 +42,7 @@ package final class BackendChanger: Sendable {
         package var findLeftover: @Sendable (String) throws(StorageError) -> DataDirectory.Leftover?
         /// Called when a change starts, finishes or fails.
         package var onStatusChange: @Sendable (BackendChange) -> Void = { _ in }
-        var limits = LiveCopy.stepLimits
+        var stepLimits = LiveCopy.stepLimits
 
         package init(
             partitionCount: Int,
@@ -179,7 +179,7 @@ package final class BackendChanger: Sendable {
     private func moveData(to target: BackendSpec, _ space: SpaceCheck, progressRange: Range<Int>) throws(StorageError) {
         // If an earlier switch to a copy has an unknown outcome, the next start may use the other location, so that
         // location must not be touched.
-        guard try !backend.dropCopy().isNeeded else {
+        guard try !backend.dropCopy().mustKeepCopy else {
             throw StorageError(.poisoned, "an earlier attempt could not be recorded; restart the node")
         }
         try directory.removeLeftovers(find: settings.findLeftover)
@@ -246,11 +246,11 @@ package final class BackendChanger: Sendable {
     private func checkTargetStore(_ ownership: StoreOwnership, of target: BackendSpec) throws(StorageError) -> Bool? {
         // Inspect the source first. If a node has run on the source, and a later inspection shows that no node has run
         // on the target, the two cannot be the same store.
-        let sourceHasServed: Bool = try StoreOwnership(of: backend, partitions: 0).inspect().hasBeenUsed
+        let sourceHasBeenUsed: Bool = try StoreOwnership(of: backend, partitions: 0).inspect().hasBeenUsed
         let found: StoreOwnership.Content = try ownership.check(for: directory.identity)
         guard found.owner != nil else { return true }
         if isCurrent(target) { return nil }
-        guard sourceHasServed, !found.hasBeenUsed else { throw StoreOwnership.notEmptyError }
+        guard sourceHasBeenUsed, !found.hasBeenUsed else { throw StoreOwnership.notEmptyError }
         return false
     }
 
@@ -260,7 +260,7 @@ package final class BackendChanger: Sendable {
         try space.requireFreeSpace(SpaceCheck.estimateCopyBytes(backend, partitions: settings.partitionCount))
         let path = try directory.createCopyDirectory()
         guard let copy = try openCopy(to: target, in: path) else { return false }
-        try backend.beginCopy(to: copy, partitions: settings.partitionCount, limits: settings.limits)
+        try backend.beginCopy(to: copy, partitions: settings.partitionCount, limits: settings.stepLimits)
         guard backend.capabilities.durable, copy.capabilities.durable else {
             throw StorageError(.unsupported, "both backends must store their data on disk; restore the previous type")
         }

@@ -30,7 +30,7 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
         /// batch.
         var isBetweenFlushes: Bool
         /// The cluster level whose formats the backend has been permitted to use.
-        var permittedClusterVersion = 0
+        var permittedClusterLevel = 0
     }
 
     private let activeBackend: Mutex<ActiveBackend>
@@ -145,13 +145,13 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
     /// Permits the backend to use newer formats if the cluster level has increased.
     private func permitFormats() throws(StorageError) {
         let level = level()
-        guard level > writeState.permittedClusterVersion else { return }
+        guard level > writeState.permittedClusterLevel else { return }
         do throws(StorageError) {
             try (current as? any UpgradableBackend)?.permitFormats(of: level)
         } catch  where error.code == .full {
             // Ignore the error, because the old format keeps working and this batch may free space.
         }
-        writeState.permittedClusterVersion = level
+        writeState.permittedClusterLevel = level
     }
 
     package func close() throws(StorageError) {
@@ -225,7 +225,7 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
                 if error.code == .poisoned { writeState.failedSwitchError = error }
                 throw error
             }
-            (writeState.copy, writeState.permittedClusterVersion) = (nil, 0)
+            (writeState.copy, writeState.permittedClusterLevel) = (nil, 0)
             let next = ActiveBackend(copy.target, capabilities: copy.target.capabilities)
             return activeBackend.locked { active in
                 defer { active = next }
@@ -242,7 +242,7 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
     /// Ends the copy without switching to it.
     /// - Returns: `target` is the copy's backend, if it is open. `mustKeepCopy` is whether the next start may use the
     ///   copy, because a switch to it has an unknown outcome.
-    func dropCopy() throws(StorageError) -> (target: (any StorageBackend)?, isNeeded: Bool) {
+    func dropCopy() throws(StorageError) -> (target: (any StorageBackend)?, mustKeepCopy: Bool) {
         defer { isPaused.update { $0 = false } }
         return try exclusively {
             let copy = writeState.copy.take()

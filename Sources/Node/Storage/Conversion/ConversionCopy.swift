@@ -8,7 +8,7 @@ struct ConversionCopy {
     private let digestSeed: UInt64
     private let limits: FlushJob.Limits
     /// The name of the metadata entry in the new backend that holds the progress of the copy.
-    private let progressName: String
+    private let progressMetadataName: String
     private let report: (StorageConversion.Progress) -> Void
     private let totalRecords: UInt64
     private(set) var summary = StorageConversion.Summary(records: 0, bytes: 0, wasResumed: false)
@@ -21,14 +21,14 @@ struct ConversionCopy {
 
     init(
         from source: any StorageBackend, to target: any StorageBackend, partitions: Int, digestSeed: UInt64,
-        limits: FlushJob.Limits, progressName: String, report: @escaping (StorageConversion.Progress) -> Void
+        limits: FlushJob.Limits, progressMetadataName: String, report: @escaping (StorageConversion.Progress) -> Void
     ) throws(StorageError) {
         self.source = source
         self.target = target
         self.partitions = partitions
         self.digestSeed = digestSeed
         self.limits = limits
-        self.progressName = progressName
+        self.progressMetadataName = progressMetadataName
         self.report = report
         totalRecords = try source.statistics().keys
         digests = [PartitionDigest?](repeating: nil, count: partitions)
@@ -132,7 +132,7 @@ struct ConversionCopy {
             }
         }
         summary.records = max(summary.records, compared)
-        try target.apply([.metadata(.node, progressName, nil)])
+        try target.apply([.metadata(.node, progressMetadataName, nil)])
     }
 
     private static func mismatchError(_ what: String) -> StorageError {
@@ -144,6 +144,7 @@ struct ConversionCopy {
             """)
     }
 
+    /// Computes the digest of a partition's records. `onPage` receives the number of records in each page.
     private func digest(
         of backend: any StorageBackend, _ partition: Int, _ onPage: (Int) -> Void
     ) throws(StorageError) -> PartitionDigest {
@@ -156,17 +157,20 @@ struct ConversionCopy {
         return digest
     }
 
+    /// Applies `batch` to the new backend, and saves `position` as the progress: the partition's number, and the last
+    /// key that has been copied in it.
     private func apply(_ batch: [StorageOperation], reaching position: (Int, Key?)) throws(StorageError) {
         var writer = ByteWriter()
         writer.writeInteger(UInt32(position.0))
-        let progressWrite = StorageOperation.metadata(.node, progressName, writer.bytes + (position.1?.bytes ?? []))
+        let progressWrite = StorageOperation.metadata(
+            .node, progressMetadataName, writer.bytes + (position.1?.bytes ?? []))
         if target.capabilities.atomicBatches { return try target.apply(batch + [progressWrite]) }
         if !batch.isEmpty { try target.apply(batch) }
         try target.apply([progressWrite])
     }
 
     private func savedProgress() throws(StorageError) -> (partition: Int, after: Key?) {
-        guard let bytes = try target.metadata(.node, progressName) else { return (0, nil) }
+        guard let bytes = try target.metadata(.node, progressMetadataName) else { return (0, nil) }
         guard bytes.count >= 4 else {
             throw StorageError(.damaged, "the conversion's progress record is unreadable")
         }

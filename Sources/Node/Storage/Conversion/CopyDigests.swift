@@ -18,15 +18,15 @@ struct CopyDigests {
     }
 
     /// Updates the digests for a batch. Must be called before `copy` applies the batch.
-    /// - Parameter isCounted: returns whether a key has been read back, and is therefore part of the digests. Other
+    /// - Parameter isInDigests: returns whether a key has been read back, and is therefore part of the digests. Other
     ///   keys are added when they are read back.
     mutating func update(
-        _ batch: [StorageOperation], in copy: any StorageBackend, isCounted: (Key, PartitionID) -> Bool
+        _ batch: [StorageOperation], in copy: any StorageBackend, isInDigests: (Key, PartitionID) -> Bool
     ) throws(StorageError) {
         var written: [PartitionID: [Key: Version?]] = [:]
         var wiped: Set<PartitionID> = []
         func change(_ partition: PartitionID, _ key: Key, to new: Version?) throws(StorageError) {
-            guard isCounted(key, partition) else { return }
+            guard isInDigests(key, partition) else { return }
             var old: Version?
             if let earlier = written[partition, default: [:]].updateValue(new, forKey: key) {
                 old = earlier

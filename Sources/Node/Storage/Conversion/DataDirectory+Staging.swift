@@ -116,7 +116,7 @@ extension DataDirectory {
     func requireNoNameConflicts(
         forCopyIn copyPath: String, of files: BackendFiles, replacing current: BackendFiles
     ) throws(StorageError) {
-        try ForeignEntries(in: path, besides: currentMarker.isStaged ? .named([]) : current, disk)
+        try ForeignEntries(in: path, backendFiles: currentMarker.isStaged ? .named([]) : current, disk)
             .requireNoNameConflicts(for: files, created: disk.entryNames(in: copyPath))
     }
 
@@ -142,9 +142,9 @@ extension DataDirectory {
     /// - Throws: `.poisoned` if the next start may find either the old or the new marker. After any other error,
     ///   nothing has changed.
     func switchLocation(toBackend type: String) throws(StorageError) {
-        try replaceMarker { mark in
-            mark.type = type
-            mark.isStaged.toggle()
+        try replaceMarker { marker in
+            marker.type = type
+            marker.isStaged.toggle()
         } write: { bytes, path throws(StorageError) in
             let replacement = try FileReplacement(path, length: bytes.count, on: disk)
             do throws(StorageError) {

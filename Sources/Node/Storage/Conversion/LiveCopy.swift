@@ -55,10 +55,11 @@ final class LiveCopy {
             }
         }
         guard !copied.isEmpty else { return }
-        try digests?.update(copied, in: target, isCounted: hasHandled)
+        try digests?.update(copied, in: target, isInDigests: hasHandled)
         try target.apply(copied)
     }
 
+    /// Whether the copying, or later the verification, has already reached this key.
     private func hasHandled(_ key: Key, of id: PartitionID) -> Bool {
         Int(id.rawValue) < partition || Int(id.rawValue) == partition && lastKey.map { key <= $0 } == true
     }

@@ -122,7 +122,7 @@ public struct StorageConversion {
             let result = Result { () throws(StorageError) -> Summary in
                 var copy = try ConversionCopy(
                     from: old, to: new, partitions: partitions, digestSeed: checkpoint.digestSeed, limits: limits,
-                    progressName: StorageConversion.progressMetadataName, report: report)
+                    progressMetadataName: StorageConversion.progressMetadataName, report: report)
                 try copy.copyRecords()
                 try copy.copyMetadata(try nodeMetadataNames(old), checkpoint: checkpoint)
                 try copy.verifyCopy()

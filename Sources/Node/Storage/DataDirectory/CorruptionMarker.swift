@@ -16,12 +16,12 @@ package struct CorruptionMarker: Sendable {
     package var reasonPath: String { "\(kvDirectory)/\(Self.reasonFileName)" }
     /// The path of the file that counts crashes. A signal handler appends one byte to it for each crash during a
     /// backend write.
-    package var crashesPath: String { "\(kvDirectory)/\(Self.crashesFileName)" }
+    package var crashCountPath: String { "\(kvDirectory)/\(Self.crashesFileName)" }
 
     /// Returns the first 4 KiB of the recorded reason why the backend is unusable; `nil` if there is none.
     package func reason() throws(StorageError) -> String? { try readTextIfExists(reasonPath) }
 
-    package func crashCount() throws(StorageError) -> Int { try readTextIfExists(crashesPath)?.utf8.count ?? 0 }
+    package func crashCount() throws(StorageError) -> Int { try readTextIfExists(crashCountPath)?.utf8.count ?? 0 }
 
     /// Records the reason why the backend is unusable. Durable on return.
     package func record(_ reason: String) throws(StorageError) {
@@ -29,7 +29,7 @@ package struct CorruptionMarker: Sendable {
     }
 
     package func resetCrashCount() throws(StorageError) {
-        if try crashCount() > 0 { try disk.remove(crashesPath) }
+        if try crashCount() > 0 { try disk.remove(crashCountPath) }
     }
 
     /// Returns the paths of the subdirectories that hold data moved aside because of corruption.

@@ -117,7 +117,7 @@ extension DataDirectory {
             guard let type = try storedBackendType(of: path, disk) else {
                 throw StorageError(.foreign, "the directory contains no node data", path: path)
             }
-            let foreign = try ForeignEntries(in: path, besides: files, disk).names
+            let foreign = try ForeignEntries(in: path, backendFiles: files, disk).names
             if try Set(foreign) != keptEntries(in: path, disk) {
                 try writeText(foreign.joined(separator: "/"), kvDirectory, keptListName, disk)
             }

@@ -46,15 +46,15 @@ public final class DataDirectory: Sendable {
     /// - Parameters:
     ///   - newIdentity: the identity for a directory without data. With `nil`, only a directory that a node has already
     ///     used can be opened: an empty directory is not initialized, and an interrupted `setAside` is not completed.
-    ///   - reserveUnit: the size of one ballast file, in bytes.
+    ///   - reserveUnitBytes: the size of one ballast file, in bytes.
     init(
         path: String, backendType: String, disk: any StorageDisk, newIdentity: UInt64?,
-        reserveUnit: Int = Reserves.defaultUnitBytes
+        reserveUnitBytes: Int = Reserves.defaultUnitBytes
     ) throws(StorageError) {
         self.path = path
         self.backendType = backendType
         self.disk = disk
-        ballast = Ballast(disk, directory: path, fileBytes: reserveUnit)
+        ballast = Ballast(disk, directory: path, fileBytes: reserveUnitBytes)
         try DataDirectory.createDirectoryDurably(path, disk)
         try DataDirectory.checkPermissions(path, disk)
         let kvDirectory = "\(path)/.kv"
@@ -75,7 +75,7 @@ public final class DataDirectory: Sendable {
             // it.
             if try disk.entryNames(in: kvDirectory).contains(DataDirectory.backendMarkerName) {
                 storedMarker = try DataDirectory.readMarker(
-                    "\(kvDirectory)/\(DataDirectory.backendMarkerName)", type: backendType, disk)
+                    "\(kvDirectory)/\(DataDirectory.backendMarkerName)", expectedType: backendType, disk)
                 isNew = false
             } else {
                 try DataDirectory.requireNoJournal("\(kvDirectory)/journal", disk)
@@ -206,14 +206,14 @@ public final class DataDirectory: Sendable {
     }
 
     private static func readMarker(
-        _ path: String, type: String, _ disk: any StorageDisk
+        _ path: String, expectedType: String, _ disk: any StorageDisk
     ) throws(StorageError) -> DirectoryMarker {
         let marker = try readMarker(path, disk)
-        guard marker.type == type else {
+        guard marker.type == expectedType else {
             throw StorageError(
                 .foreign,
                 """
-                the data directory belongs to the backend '\(marker.type)', but '\(type)' is configured; set the \
+                the data directory belongs to the backend '\(marker.type)', but '\(expectedType)' is configured; set the \
                 backend type to '\(marker.type)', run `kv backend convert`, or \(StorageError.rebuildAdvice)
                 """, path: path)
         }

@@ -8,11 +8,11 @@ package struct ForeignEntries {
     private let path: String
 
     /// - Parameter files: the files of the directory's backend.
-    package init(in path: String, besides files: BackendFiles) throws(StorageError) {
-        try self.init(in: DataDirectory.canonicalPath(of: path), besides: files, SystemDisk())
+    package init(in path: String, backendFiles files: BackendFiles) throws(StorageError) {
+        try self.init(in: DataDirectory.canonicalPath(of: path), backendFiles: files, SystemDisk())
     }
 
-    init(in path: String, besides files: BackendFiles, _ disk: any StorageDisk) throws(StorageError) {
+    init(in path: String, backendFiles files: BackendFiles, _ disk: any StorageDisk) throws(StorageError) {
         self.path = path
         let candidates = try disk.entryNames(in: path).filter {
             DataDirectory.mayBelongToBackend($0) && !$0.hasPrefix(".backend")

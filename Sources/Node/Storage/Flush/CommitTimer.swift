@@ -3,6 +3,7 @@ import Synchronization
 
 /// Wraps a backend and measures the duration of its successful batches. All other calls are only forwarded.
 final class CommitTimer: StorageBackend {
+    /// The durations of the successful batches (commits), and the total number of operations in them.
     typealias Totals = (times: DurationHistogram, operations: UInt64)
 
     private let backend: any StorageBackend

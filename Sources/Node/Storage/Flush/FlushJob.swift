@@ -98,10 +98,11 @@ struct FlushJob: Sendable {
             let id = PartitionID(UInt16(partition))
             let changes = generation.partitions[partition]
             if changes.isWiped { try batch.add(.wipe(id), bytes: 0) }
-            let deletes = changes.sorted().filter(\.value.isDelete)
+            let deletes = changes.sorted().filter(\.entry.isDelete)
             if deletes.isEmpty { continue }
-            batch.append(.metadata(.partition(id), StorageCheckpoint.digestName, DigestCodec.encode(nil)), bytes: 0)
-            for item in deletes { try batch.add(FlushJob.operation(id, item.key, item.value), bytes: 0) }
+            batch.addWithoutApplying(
+                .metadata(.partition(id), StorageCheckpoint.digestName, DigestCodec.encode(nil)), bytes: 0)
+            for item in deletes { try batch.add(FlushJob.operation(id, item.key, item.entry), bytes: 0) }
         }
         try batch.apply()
         hasAppliedDeletes = true
@@ -109,7 +110,7 @@ struct FlushJob: Sendable {
 
     private func addManifest(to batch: inout Batch, _ backend: any StorageBackend) throws(StorageError) {
         guard let manifest else { return }
-        batch.append(.metadata(.node, StorageManifest.name, manifest.bytes), bytes: 0)
+        batch.addWithoutApplying(.metadata(.node, StorageManifest.name, manifest.bytes), bytes: 0)
         if !backend.capabilities.atomicBatches { try batch.apply() }
     }
 
@@ -134,22 +135,22 @@ struct FlushJob: Sendable {
             }
         }
         var isFirst: Bool = true
-        for item in changes.sorted() where !hasAppliedDeletes || !item.value.isDelete {
-            let length = item.key.key.bytes.count + item.value.valueBytes
+        for item in changes.sorted() where !hasAppliedDeletes || !item.entry.isDelete {
+            let length = item.key.key.bytes.count + item.entry.valueBytes
             if !exchange(&isFirst, with: false), batch.isFull(forAdding: length) {
                 // The batch ends within the partition, so the stored digest will not match the stored records. Mark it
                 // as invalid until the flush is complete.
-                batch.append(
+                batch.addWithoutApplying(
                     .metadata(.partition(id), StorageCheckpoint.digestName, DigestCodec.encode(nil)), bytes: 0)
             }
-            try batch.add(FlushJob.operation(id, item.key, item.value), bytes: length)
+            try batch.add(FlushJob.operation(id, item.key, item.entry), bytes: length)
         }
         if let state = generation.states[partition] {
-            batch.append(
+            batch.addWithoutApplying(
                 .metadata(.partition(id), StorageCheckpoint.stateName, PartitionStateCodec.encode(state)), bytes: 0)
         }
         if let digest = digests[partition] {
-            batch.append(
+            batch.addWithoutApplying(
                 .metadata(
                     .partition(id), StorageCheckpoint.digestName,
                     DigestCodec.encode(digest, highestVersion: highestVersions[partition])),
@@ -197,11 +198,11 @@ private struct Batch {
             try apply()
             if let betweenBatches { limits = betweenBatches(count) }
         }
-        append(operation, bytes: length)
+        addWithoutApplying(operation, bytes: length)
     }
 
     /// Adds an operation even if the batch is full, so that related operations stay together.
-    mutating func append(_ operation: StorageOperation, bytes length: Int) {
+    mutating func addWithoutApplying(_ operation: StorageOperation, bytes length: Int) {
         operations.append(operation)
         bytes += length
     }

@@ -19,7 +19,7 @@ struct FlushSchedule {
     /// `dirtySinceMilliseconds`.
     private var dirtySincePosition: UInt64 = 0
     /// The position of the last appended journal entry, as of the last tick.
-    private var appendedAtTick: UInt64 = 0
+    private var lastAppendedPosition: UInt64 = 0
     /// The time of the last tick at which new journal entries had been appended.
     private var lastChangeAtMilliseconds: UInt64 = 0
     /// The start time of the current flush.
@@ -41,7 +41,7 @@ struct FlushSchedule {
     /// changes fall on the same pages of the backend.
     var shouldKeepAccumulating: Bool {
         let waited: UInt64 = nowMilliseconds - min(dirtySinceMilliseconds, nowMilliseconds)
-        let changes: UInt64 = appendedAtTick - min(dirtySincePosition, appendedAtTick)
+        let changes: UInt64 = lastAppendedPosition - min(dirtySincePosition, lastAppendedPosition)
         return !isIdle && waited < Self.accumulationMilliseconds
             && changes * 1_000 >= waited * Self.loadedChangesPerSecond
     }
@@ -52,11 +52,11 @@ struct FlushSchedule {
     /// it.
     var mayMergeFlush: Bool { nowMilliseconds >= flushStartedAtMilliseconds + FlushSchedule.mergeAfterMilliseconds }
 
-    mutating func tick(nowMilliseconds now: UInt64, appended: UInt64) {
+    mutating func tick(nowMilliseconds now: UInt64, appendedPosition: UInt64) {
         if nowMilliseconds == 0 { dirtySinceMilliseconds = now }
         nowMilliseconds = max(now, nowMilliseconds)
-        if appended != appendedAtTick {
-            appendedAtTick = appended
+        if appendedPosition != lastAppendedPosition {
+            lastAppendedPosition = appendedPosition
             lastChangeAtMilliseconds = nowMilliseconds
         }
     }

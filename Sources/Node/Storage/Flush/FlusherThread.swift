@@ -122,7 +122,8 @@ final class FlusherThread: StorageWorker, @unchecked Sendable {
     /// How long the last flush paused between its batches, in milliseconds.
     var pausedMilliseconds: UInt64 { monitor.withState { $0.pausedMilliseconds } }
 
-    func discard(_ generation: OverlayGeneration) {
+    /// Hands a flushed generation to the flusher's thread, which deallocates it.
+    func freeInBackground(_ generation: OverlayGeneration) {
         monitor.update { $0.generationsToFree.append(generation) }
     }
 

@@ -9,7 +9,7 @@ import KVProtocols
 struct StorageCheckpoint: Hashable, Sendable {
     /// The checkpoint's name in the node's metadata. Names that start with `reservedPrefix` belong to the storage
     /// layer.
-    static let name = StoreOwnership.checkpointName
+    static let name = StoreOwnership.checkpointMetadataName
     static let reservedPrefix = "storage_"
     /// The names of the state and the digest in a partition's metadata.
     static let stateName = "state"
@@ -79,9 +79,11 @@ enum DigestCodec {
     }
 
     /// Decodes the highest version ever stored in the partition. Returns `nil` if it is not recorded.
-    static func decodeHighestVersion(_ bytes: UnsafeRawBufferPointer) -> Version? { decodeAll(bytes)?.newest }
+    static func decodeHighestVersion(_ bytes: UnsafeRawBufferPointer) -> Version? { decodeAll(bytes)?.highestVersion }
 
-    private static func decodeAll(_ bytes: UnsafeRawBufferPointer) -> (digest: PartitionDigest?, newest: Version?)? {
+    private static func decodeAll(_ bytes: UnsafeRawBufferPointer) -> (
+        digest: PartitionDigest?, highestVersion: Version?
+    )? {
         var reader = ByteReader(bytes)
         guard reader.readInteger(UInt8.self) == format, let matches = reader.readInteger(UInt8.self) else { return nil }
         var sums: [UInt64] = []
@@ -89,14 +91,14 @@ enum DigestCodec {
             guard let sum = reader.readInteger(UInt64.self) else { return nil }
             sums.append(sum)
         }
-        var newest: Version?
+        var highestVersion: Version?
         if !reader.isAtEnd {
             guard let counter = reader.readInteger(UInt64.self), let node = reader.readInteger(UInt32.self),
                 let sequence = reader.readInteger(UInt64.self)
             else { return nil }
-            newest = Version(ballot: Ballot(counter: counter, node: NodeID(node)), sequence: sequence)
+            highestVersion = Version(ballot: Ballot(counter: counter, node: NodeID(node)), sequence: sequence)
         }
         guard reader.isAtEnd, let digest = PartitionDigest(buckets: sums) else { return nil }
-        return (matches == 1 ? digest : nil, newest)
+        return (matches == 1 ? digest : nil, highestVersion)
     }
 }

@@ -20,7 +20,7 @@ final class Journal {
     private static let zeroFillBytes = 1 << 20
     /// `fillAheadWithZeros` writes no zeros after a write that is longer than this. Syncing the file system's metadata
     /// costs little compared with such a write.
-    private static let maxZeroFilledWriteBytes = 64 << 10
+    private static let maxWriteBytesForZeroFill = 64 << 10
     private static let zeros = [UInt8](repeating: 0, count: zeroFillBytes / 4)
 
     private let files: JournalDirectory
@@ -34,12 +34,12 @@ final class Journal {
     private var spares: [JournalSpare]
     private var reserve: JournalReserve
     /// Whether the last segment was made from the reserve file.
-    private var isInReserve: Bool = false
+    private var isUsingReserve: Bool = false
     /// Whether a failed write may have left valid frames after the last segment's end. A new segment would overlap
     /// those frames, which recovery treats as corruption.
     private var hasUnfinishedWrite: Bool = false
     /// The total size of the entries that this instance has made durable.
-    private(set) var entryBytes: Int = 0
+    private(set) var durableEntryBytes: Int = 0
     /// The position up to which every entry is on disk.
     private(set) var durablePosition: UInt64
     private(set) var syncCount: UInt64 = 0
@@ -62,7 +62,7 @@ final class Journal {
     /// - Throws: `.full`, or any other error that prevents a new segment.
     init(
         _ recovered: JournalRecovery, segmentBytes: Int,
-        reserveLengths: ClosedRange<Int> = Reserves.maximum.journalLengths(volumeBytes: 0),
+        reserveLengths: ClosedRange<Int> = Reserves.maximum.journalReserveSizes(volumeBytes: 0),
         reserveUnitBytes: Int = Reserves.defaultUnitBytes,
         clock: NodeClock = .system, freeBallast: () -> Bool = { false }
     ) throws(StorageError) {
@@ -79,7 +79,7 @@ final class Journal {
         var mayUseReserve: Bool = false
         while !isStarted {
             do throws(StorageError) {
-                try startSegment(number: recovered.nextSegmentNumber, capacity: 0, mayUseReserve: mayUseReserve)
+                try startSegment(number: recovered.nextSegmentNumber, frameLength: 0, mayUseReserve: mayUseReserve)
                 isStarted = true
             } catch {
                 guard error.code == .full else { throw error }
@@ -111,36 +111,36 @@ final class Journal {
     }
 
     /// The maximum number of bytes of values that the reserve can hold. The rest of the reserve is kept for deletes.
-    var reserveCapacity: Int { reserve.length - reserve.deleteBytes }
+    var reserveCapacityBytes: Int { reserve.length - reserve.bytesKeptForDeletes }
 
     /// The number of bytes by which the reserve is shorter than it should be.
-    var missingReserveBytes: Int { reserve.targetLength - (reserve.exists || isInReserve ? reserve.length : 0) }
+    var missingReserveBytes: Int { reserve.targetLength - (reserve.exists || isUsingReserve ? reserve.length : 0) }
 
     private var lacksSpare: Bool { segments.count + spares.count < 2 }
 
     /// The length of the longest frame that needs neither the reserve nor newly allocated disk space.
     var preallocatedBytes: Int {
         spares.contains(where: \.isAllocated)
-            ? segmentBytes - SegmentHeader.length : isInReserve ? 0 : remainingSegmentBytes
+            ? segmentBytes - SegmentHeader.length : isUsingReserve ? 0 : remainingSegmentBytes
     }
 
     /// How many more bytes of values the reserve can hold; `nil` if the journal has no reserve.
     var remainingReserveBytes: Int? {
-        if reserve.exists { return reserve.length - SegmentHeader.length - reserve.deleteBytes }
-        return isInReserve ? max(remainingSegmentBytes - reserve.deleteBytes, 0) : nil
+        if reserve.exists { return reserve.length - SegmentHeader.length - reserve.bytesKeptForDeletes }
+        return isUsingReserve ? max(remainingSegmentBytes - reserve.bytesKeptForDeletes, 0) : nil
     }
 
     /// Writes the frames in order and syncs, with one write and one sync if they fit into the segment. Removes durable
-    /// frames from `frames` and passes them to `done`.
+    /// frames from `frames` and passes them to `onDurable`.
     /// - Throws: `.full`: the remaining frames were not synced and may be written again. After any other error the
     ///   journal must not be used.
     func write(
-        _ frames: inout ArraySlice<JournalFrame>, done: (ArraySlice<JournalFrame>) -> Void
+        _ frames: inout ArraySlice<JournalFrame>, onDurable: (ArraySlice<JournalFrame>) -> Void
     ) throws(StorageError) {
         for frame in frames { reserve.raiseTargetLength(forFrameLength: frame.byteCount) }
         while let first = frames.first {
             if remainingSegmentBytes < first.paddedLength {
-                try startSegment(number: nextNumber, capacity: first.paddedLength, mayUseReserve: true)
+                try startSegment(number: nextNumber, frameLength: first.paddedLength, mayUseReserve: true)
             }
             let active = segments.count - 1
             let salt = segments[active].header.salt
@@ -162,11 +162,11 @@ final class Journal {
             lastSyncNanoseconds = clock.monotonicNanoseconds() &- syncStartedAt
             segments[active].endOffset += length
             hasUnfinishedWrite = false
-            for frame in group { entryBytes += frame.byteCount - JournalFrame.headerLength }
+            for frame in group { durableEntryBytes += frame.byteCount - JournalFrame.headerLength }
             frames = frames.dropFirst(parts.count)
             if let last = group.last { durablePosition = last.lastPosition }
             segments[active].lastPosition = durablePosition
-            done(group)
+            onDurable(group)
         }
     }
 
@@ -179,7 +179,7 @@ final class Journal {
         let end = segment.endOffset + length
         guard end > segment.writtenLength else { return }
         segment.writtenLength = end
-        guard length <= maxZeroFilledWriteBytes else { return }
+        guard length <= maxWriteBytesForZeroFill else { return }
         let fillEnd = min(end + zeroFillBytes, segment.file.length)
         while segment.writtenLength < fillEnd {
             let count = min(zeros.count, fillEnd - segment.writtenLength)
@@ -190,7 +190,7 @@ final class Journal {
 
     /// Releases the segments whose entries are in the backend, except the current segment. O(segments released).
     func release(upTo position: UInt64) throws(StorageError) {
-        if isInReserve, !hasUnfinishedWrite, position >= durablePosition, spares.contains(where: \.isAllocated) {
+        if isUsingReserve, !hasUnfinishedWrite, position >= durablePosition, spares.contains(where: \.isAllocated) {
             try leaveReserve()
         }
         var count = 0
@@ -215,7 +215,7 @@ final class Journal {
     /// reserve becomes available again.
     private func leaveReserve() throws(StorageError) {
         do {
-            try startSegment(number: nextNumber, capacity: 0)
+            try startSegment(number: nextNumber, frameLength: 0)
         } catch  where error.code == .full || error.code == .readOnly {
             // Ignore the error. The journal continues in the reserve, and the next release tries again.
         }
@@ -283,11 +283,11 @@ final class Journal {
 
     /// Replaces all segments with one empty segment if the backend has every entry, so that the next start reads only
     /// that segment's header. Nothing may be written afterwards.
-    /// - Parameter applied: the position up to which the backend has every entry.
-    func truncateForCleanStop(applied: UInt64) throws(StorageError) {
-        guard applied == durablePosition, let active = segments.last else { return }
-        try startSegment(number: active.header.number + 1, capacity: 0, isCleanStop: true)
-        try release(upTo: applied)
+    /// - Parameter flushedPosition: the position up to which the backend has every entry.
+    func truncateForCleanStop(flushedPosition: UInt64) throws(StorageError) {
+        guard flushedPosition == durablePosition, let active = segments.last else { return }
+        try startSegment(number: active.header.number + 1, frameLength: 0, isCleanStop: true)
+        try release(upTo: flushedPosition)
     }
 
     func close() {
@@ -329,13 +329,13 @@ final class Journal {
         }
     }
 
-    /// Returns the file for a new segment, with space for a frame of `capacity` bytes. If the disk has no space for a
-    /// full-size segment, returns the reserve or else a smaller file. A smaller file only has to last until the backend
-    /// has the entries of the other segments, which can then be recycled.
-    private func acquireSegmentFile(number: UInt64, capacity: Int, mayUseReserve: Bool) throws(StorageError) -> (
+    /// Returns the file for a new segment, with space for a frame of `frameLength` bytes. If the disk has no space for
+    /// a full-size segment, returns the reserve or else a smaller file. A smaller file only has to last until the
+    /// backend has the entries of the other segments, which can then be recycled.
+    private func acquireSegmentFile(number: UInt64, frameLength: Int, mayUseReserve: Bool) throws(StorageError) -> (
         JournalSpare, any StorageFile
     ) {
-        let minimumLength: Int = SegmentHeader.length + capacity
+        let minimumLength: Int = SegmentHeader.length + frameLength
         if minimumLength <= segmentBytes, let spare = try takeSpare() { return spare }
         let new: JournalSpare = JournalSpare(name: Journal.spareName(number))
         do throws(StorageError) {
@@ -373,16 +373,17 @@ final class Journal {
         return nil
     }
 
-    /// Creates the next segment, with space for at least one frame of `capacity` bytes.
-    private func startSegment(number: UInt64, capacity: Int, isCleanStop: Bool = false, mayUseReserve: Bool = false)
+    /// Creates the next segment, with space for at least one frame of `frameLength` bytes.
+    private func startSegment(number: UInt64, frameLength: Int, isCleanStop: Bool = false, mayUseReserve: Bool = false)
         throws(StorageError)
     {
         let (hadReserve, hadUnusedTail) = (reserve.exists, hasUnusedTail)
-        let (spare, file) = try acquireSegmentFile(number: number, capacity: capacity, mayUseReserve: mayUseReserve)
+        let (spare, file) = try acquireSegmentFile(
+            number: number, frameLength: frameLength, mayUseReserve: mayUseReserve)
         let isReserve: Bool = hadReserve && !reserve.exists
         let header = SegmentHeader(
             directoryID: directoryID, number: number, firstPosition: durablePosition + 1, fileLength: file.length,
-            isEmpty: isCleanStop)
+            isCleanStop: isCleanStop)
         do {
             try file.write(header.bytes, at: 0)
             try Journal.sync(file)
@@ -404,7 +405,7 @@ final class Journal {
         }
         // The new segment also counts as the reserve if there was no reserve file after a restart on a full disk, and
         // the unused tail of the previous segment was freed to create it.
-        isInReserve = isReserve || hadUnusedTail && !hasUnusedTail && !hadReserve
+        isUsingReserve = isReserve || hadUnusedTail && !hasUnusedTail && !hadReserve
         hasUnusedTail = false
         segments.append(
             JournalSegment(

@@ -17,7 +17,7 @@ enum JournalEntry {
     case purge(PartitionID, Key)
     case state(PartitionID, PartitionState)
     case wipe(PartitionID)
-    case node(String, [UInt8]?)
+    case nodeMetadata(String, [UInt8]?)
     case register(PartitionID, Register)
 
     fileprivate enum Kind {
@@ -25,7 +25,7 @@ enum JournalEntry {
         static let purge: UInt8 = 2
         static let state: UInt8 = 3
         static let wipe: UInt8 = 4
-        static let node: UInt8 = 5
+        static let nodeMetadata: UInt8 = 5
         static let register: UInt8 = 6
         static let noValueLength = UInt32.max
     }
@@ -33,7 +33,7 @@ enum JournalEntry {
     /// Reads the next entry of a frame's payload; `nil` if the bytes are not a valid entry.
     init?(_ reader: inout ByteReader) {
         guard let kind = reader.readInteger(UInt8.self) else { return nil }
-        if kind == Kind.node {
+        if kind == Kind.nodeMetadata {
             guard let entry = JournalEntry.decodeNodeMetadata(&reader) else { return nil }
             self = entry
             return
@@ -71,7 +71,7 @@ enum JournalEntry {
         case .put(let partition, _, _), .purge(let partition, _), .state(let partition, _), .wipe(let partition),
             .register(let partition, _):
             partition
-        case .node: nil
+        case .nodeMetadata: nil
         }
     }
 
@@ -87,9 +87,9 @@ enum JournalEntry {
             let length = reader.readInteger(UInt32.self)
         else { return nil }
         let text = String(decoding: name, as: UTF8.self)
-        if length == Kind.noValueLength { return .node(text, nil) }
+        if length == Kind.noValueLength { return .nodeMetadata(text, nil) }
         guard let bytes = reader.readBytes(Int(length)) else { return nil }
-        return .node(text, Array(bytes))
+        return .nodeMetadata(text, Array(bytes))
     }
 }
 
@@ -151,11 +151,11 @@ extension JournalFrame {
         return 3
     }
 
-    func append(node name: String, _ bytes: [UInt8]?) -> Int {
+    func append(nodeMetadata name: String, _ bytes: [UInt8]?) -> Int {
         let nameBytes = Array(name.utf8)
         let length = 6 + nameBytes.count + (bytes?.count ?? 0)
         FixedWriter.fill(appendEntry(length: length)) { writer in
-            writer.writeInteger(JournalEntry.Kind.node)
+            writer.writeInteger(JournalEntry.Kind.nodeMetadata)
             writer.writeInteger(UInt8(nameBytes.count))
             writer.writeBytes(nameBytes)
             writer.writeInteger(bytes.map { UInt32($0.count) } ?? JournalEntry.Kind.noValueLength)

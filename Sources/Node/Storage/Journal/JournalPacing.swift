@@ -19,6 +19,7 @@ struct JournalPacing: Sendable {
     static let measurementInterval: UInt64 = 100_000_000
 
     private var lastSyncEntryCount: UInt64 = 0
+    /// The submitting thread's total busy time at `measuredAt`.
     private var busyNanoseconds: UInt64 = 0
     private var measuredAt: UInt64 = 0
     /// The submitting thread's utilization: the fraction of time in which it ran or was ready to run.

@@ -9,7 +9,7 @@ import KVProtocols
 /// Corruption is mistaken for a write torn by a power failure in only two cases: the corruption affects the journal's
 /// very last write, or everything after some point was zeroed. No later frame then proves that the data was once
 /// intact. In those cases, the recovered position is lower than a position that this node reported before. The
-/// controller detects the loss, because `NodeStorage.durable` otherwise never decreases.
+/// controller detects the loss, because `NodeStorage.durablePosition` otherwise never decreases.
 struct JournalRecovery {
     let files: JournalDirectory
     let directoryID: UInt64
@@ -21,21 +21,21 @@ struct JournalRecovery {
 
     /// Reads the journal.
     /// - Parameters:
-    ///   - applied: the position up to which the backend has every entry; `nil` for a backend that is not durable,
-    ///     whose journal may begin anywhere.
-    ///   - entry: called with the position and the content of each entry after `applied`.
+    ///   - flushedPosition: the position up to which the backend has every entry; `nil` for a backend that is not
+    ///     durable, whose journal may begin anywhere.
+    ///   - onEntry: called with the position and the content of each entry after `flushedPosition`.
     /// - Throws: `.damaged`, `.foreign` if the journal belongs to another data directory or has an unsupported format,
-    ///   or the errors of reading files and of `entry`.
+    ///   or the errors of reading files and of `onEntry`.
     init(
-        files: JournalDirectory, directoryID: UInt64, segmentBytes: Int, applied: UInt64?,
-        entry: (UInt64, JournalEntry) throws(StorageError) -> Void
+        files: JournalDirectory, directoryID: UInt64, segmentBytes: Int, flushedPosition: UInt64?,
+        onEntry: (UInt64, JournalEntry) throws(StorageError) -> Void
     ) throws(StorageError) {
         self.files = files
         self.directoryID = directoryID
-        lastPosition = applied ?? 0
+        lastPosition = flushedPosition ?? 0
         let numbers = try classifyFiles(try files.names(), segmentBytes: segmentBytes)
         guard let lastNumber = numbers.last else {
-            guard (applied ?? 0) == 0 else { throw Journal.corruptionError("every segment is missing") }
+            guard (flushedPosition ?? 0) == 0 else { throw Journal.corruptionError("every segment is missing") }
             return
         }
         guard lastNumber <= SegmentHeader.maxNumberOrPosition else {
@@ -45,12 +45,12 @@ struct JournalRecovery {
         var nextPosition: UInt64?
         for number in numbers {
             nextPosition = try readSegment(
-                number, isLast: number == lastNumber, nextPosition: nextPosition, applied: applied ?? 0,
-                isBackendDurable: applied != nil,
-                onEntry: entry)
+                number, isLast: number == lastNumber, nextPosition: nextPosition, flushedPosition: flushedPosition ?? 0,
+                isBackendDurable: flushedPosition != nil,
+                onEntry: onEntry)
         }
         lastPosition = (nextPosition ?? 1) - 1
-        guard lastPosition >= applied ?? 0 else {
+        guard lastPosition >= flushedPosition ?? 0 else {
             throw Journal.corruptionError("it ends before the backend's checkpoint")
         }
     }
@@ -71,7 +71,7 @@ struct JournalRecovery {
 
     /// Reads one segment, and returns the position at which the next segment must start.
     private mutating func readSegment(
-        _ number: UInt64, isLast: Bool, nextPosition: UInt64?, applied: UInt64, isBackendDurable: Bool,
+        _ number: UInt64, isLast: Bool, nextPosition: UInt64?, flushedPosition: UInt64, isBackendDurable: Bool,
         onEntry: (UInt64, JournalEntry) throws(StorageError) -> Void
     ) throws(StorageError) -> UInt64 {
         let name = "segment-\(hexadecimal(number))"
@@ -88,17 +88,20 @@ struct JournalRecovery {
         }
         // A gap is harmless only if the backend has all entries in the gap.
         let expected =
-            nextPosition ?? (isBackendDurable ? min(header.firstPosition, applied + 1) : header.firstPosition)
+            nextPosition ?? (isBackendDurable ? min(header.firstPosition, flushedPosition + 1) : header.firstPosition)
         guard header.firstPosition >= expected else { throw Journal.corruptionError("segments overlap", path: name) }
-        guard header.firstPosition == expected || (isBackendDurable && header.firstPosition <= applied + 1) else {
+        guard header.firstPosition == expected || (isBackendDurable && header.firstPosition <= flushedPosition + 1)
+        else {
             // The journal releases entries only after the backend has stored them. If the first entries are gone and
             // the backend has none, the backend has therefore lost its data.
-            if isBackendDurable, nextPosition == nil, applied == 0 { throw Self.missingDatabaseError }
+            if isBackendDurable, nextPosition == nil, flushedPosition == 0 { throw Self.missingDatabaseError }
             throw Journal.corruptionError("entries \(expected) to \(header.firstPosition - 1) are missing", path: name)
         }
         var segment = JournalSegment(
             header: header, file: file, lastPosition: header.firstPosition - 1, endOffset: SegmentHeader.length)
-        if !header.isEmpty { try Self.readFrames(&segment, isLast: isLast, applied: applied, entry: onEntry) }
+        if !header.isCleanStop {
+            try Self.readFrames(&segment, isLast: isLast, flushedPosition: flushedPosition, onEntry: onEntry)
+        }
         segments.append(segment)
         return segment.lastPosition + 1
     }
@@ -128,8 +131,8 @@ struct JournalRecovery {
     }
 
     private static func readFrames(
-        _ segment: inout JournalSegment, isLast: Bool, applied: UInt64,
-        entry: (UInt64, JournalEntry) throws(StorageError) -> Void
+        _ segment: inout JournalSegment, isLast: Bool, flushedPosition: UInt64,
+        onEntry: (UInt64, JournalEntry) throws(StorageError) -> Void
     ) throws(StorageError) {
         let memory = UnsafeMutableRawBufferPointer.allocate(byteCount: segment.file.length, alignment: 16)
         defer { memory.deallocate() }
@@ -140,27 +143,27 @@ struct JournalRecovery {
         while let frame = StoredFrame(bytes, at: segment.endOffset, salt: salt),
             frame.firstPosition == segment.lastPosition + 1
         {
-            try decode(frame, applied: applied, path: name, entry: entry)
+            try decode(frame, flushedPosition: flushedPosition, path: name, onEntry: onEntry)
             segment.lastPosition = frame.lastPosition
             segment.endOffset += frame.length
         }
         guard isLast else { return }
         let position = segment.lastPosition + 1
         try requireNoCorruption(bytes, from: segment.endOffset, salt: salt, position: position, path: name)
-        try makeDurable(segment.file, bytes, upTo: segment.endOffset, isNeeded: position > applied + 1)
+        try makeDurable(segment.file, bytes, upTo: segment.endOffset, isNeeded: position > flushedPosition + 1)
     }
 
     private static func decode(
-        _ frame: StoredFrame, applied: UInt64, path: String,
-        entry: (UInt64, JournalEntry) throws(StorageError) -> Void
+        _ frame: StoredFrame, flushedPosition: UInt64, path: String,
+        onEntry: (UInt64, JournalEntry) throws(StorageError) -> Void
     ) throws(StorageError) {
-        guard frame.lastPosition > applied else { return }
+        guard frame.lastPosition > flushedPosition else { return }
         var reader = ByteReader(frame.payload)
         for position in frame.firstPosition...frame.lastPosition {
             guard let decoded = JournalEntry(&reader) else {
                 throw Journal.corruptionError("entry \(position) is unreadable", path: path)
             }
-            if position > applied { try entry(position, decoded) }
+            if position > flushedPosition { try onEntry(position, decoded) }
         }
         guard reader.isAtEnd else {
             throw Journal.corruptionError("a frame has extra bytes after its entries", path: path)

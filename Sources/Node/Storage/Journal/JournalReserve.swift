@@ -41,7 +41,7 @@ struct JournalReserve {
     }
 
     /// The size of the part that is kept for deletes, and not available to values.
-    var deleteBytes: Int { length / 8 }
+    var bytesKeptForDeletes: Int { length / 8 }
 
     var needsFile: Bool { !exists || length < targetLength }
 

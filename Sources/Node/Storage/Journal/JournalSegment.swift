@@ -17,7 +17,7 @@ struct SegmentHeader: Hashable {
     /// The length of the whole file; a shorter file was truncated.
     var fileLength: Int
     /// Whether a clean stop wrote this header, which guarantees that no frames follow it.
-    var isEmpty = false
+    var isCleanStop = false
 
     /// The salt of the frames' checksums, which differs for each use of a file in this data directory. The salts of two
     /// segments differ in their low 32 bits, which is enough to guarantee different CRC states, so no frame from an
@@ -28,7 +28,7 @@ struct SegmentHeader: Hashable {
 
     var bytes: [UInt8] {
         var body = ByteWriter()
-        for word in [directoryID, number, firstPosition, salt, UInt64(fileLength) << 1 | (isEmpty ? 1 : 0)] {
+        for word in [directoryID, number, firstPosition, salt, UInt64(fileLength) << 1 | (isCleanStop ? 1 : 0)] {
             body.writeInteger(word)
         }
         var writer = ByteWriter()
@@ -39,9 +39,9 @@ struct SegmentHeader: Hashable {
         return used + [UInt8](repeating: 0, count: SegmentHeader.length - used.count)
     }
 
-    init(directoryID: UInt64, number: UInt64, firstPosition: UInt64, fileLength: Int, isEmpty: Bool = false) {
+    init(directoryID: UInt64, number: UInt64, firstPosition: UInt64, fileLength: Int, isCleanStop: Bool = false) {
         self.fileLength = fileLength
-        self.isEmpty = isEmpty
+        self.isCleanStop = isCleanStop
         self.directoryID = directoryID
         self.number = number
         self.firstPosition = firstPosition
@@ -74,7 +74,7 @@ struct SegmentHeader: Hashable {
         else { throw SegmentHeader.corruptionError(path) }
         self.init(
             directoryID: directoryID, number: number, firstPosition: firstPosition, fileLength: length,
-            isEmpty: lengthAndFlag & 1 == 1)
+            isCleanStop: lengthAndFlag & 1 == 1)
     }
 
     /// The highest valid segment number or position. Both grow in steps of one, so no journal reaches this limit. The

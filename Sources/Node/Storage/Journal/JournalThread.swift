@@ -24,10 +24,10 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
         var preallocatedBytes: Int
         var spareBytes: UInt64
         var remainingReserveBytes: Int?
-        var reserveCapacity: Int
+        var reserveCapacityBytes: Int
         var missingSpareBytes: Int
         var missingReserveBytes: Int
-        var entryBytes: Int
+        var durableEntryBytes: Int
 
         init(_ journal: Journal) {
             durablePosition = journal.durablePosition
@@ -38,9 +38,9 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
             spareBytes = journal.spareBytes
             remainingReserveBytes = journal.remainingReserveBytes
             missingSpareBytes = journal.missingSpareBytes
-            reserveCapacity = journal.reserveCapacity
+            reserveCapacityBytes = journal.reserveCapacityBytes
             missingReserveBytes = journal.missingReserveBytes
-            entryBytes = journal.entryBytes
+            durableEntryBytes = journal.durableEntryBytes
         }
     }
 
@@ -145,15 +145,15 @@ final class JournalThread: StorageWorker, @unchecked Sendable {
         if let error { throw error }
     }
 
-    /// Stops the thread without waiting for queued frames; call `drain` first to keep them. `applied` is the position
-    /// up to which the backend has every entry. If it is given, the journal is left empty.
-    func finish(applied: UInt64?) throws(StorageError) {
+    /// Stops the thread without waiting for queued frames; call `drain` first to keep them. `flushedPosition` is the
+    /// position up to which the backend has every entry. If it is given, the journal is left empty.
+    func finish(flushedPosition: UInt64?) throws(StorageError) {
         monitor.update { $0.isStopping = true }
         if let thread { thread.join() } else { run() }
         defer { journal.close() }
-        if let applied, monitor.withState({ $0.error == nil }) {
+        if let flushedPosition, monitor.withState({ $0.error == nil }) {
             do {
-                try journal.truncateForCleanStop(applied: applied)
+                try journal.truncateForCleanStop(flushedPosition: flushedPosition)
             } catch  where JournalThread.isRetryable(error) {
                 // Ignore the error: there is no space for an empty segment. The only effect is that the next start
                 // reads the whole last segment.

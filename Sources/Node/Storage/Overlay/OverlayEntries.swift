@@ -10,7 +10,7 @@ struct OverlayEntries: Sendable {
     /// A key and its entry. This is a struct because arrays copy and free tuples through calls into the Swift runtime.
     struct Item: Sendable {
         let key: OverlayKey
-        let value: OverlayEntry
+        let entry: OverlayEntry
     }
 
     /// The number of keys that the first dictionary holds, which is the capacity of a dictionary with 32,768 buckets.
@@ -27,7 +27,7 @@ struct OverlayEntries: Sendable {
         var all: [Item] = []
         all.reserveCapacity(count)
         for table in [unsharded] + shards {
-            for (key, value) in table { all.append(Item(key: key, value: value)) }
+            for (key, value) in table { all.append(Item(key: key, entry: value)) }
         }
         return all
     }

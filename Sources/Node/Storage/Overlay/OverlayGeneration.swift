@@ -96,11 +96,13 @@ struct OverlayPartition: Sendable {
         var runs = order.count > 1 ? [order.indices] : []
         while let run = runs.popLast() {
             let first = unordered[order[run.lowerBound].index].key.key
-            var shared = first.bytes.count
+            var prefixLength = first.bytes.count
             for entry in order[run] {
-                shared = OverlayKey.commonPrefixLength(first, unordered[entry.index].key.key, limit: shared)
+                prefixLength = OverlayKey.commonPrefixLength(first, unordered[entry.index].key.key, limit: prefixLength)
             }
-            for position in run { order[position].number = unordered[order[position].index].key.sortKey(from: shared) }
+            for position in run {
+                order[position].number = unordered[order[position].index].key.sortKey(from: prefixLength)
+            }
             order[run].sort { $0.number < $1.number }
             var start = run.lowerBound
             while start < run.upperBound {
@@ -184,7 +186,7 @@ struct OverlayGeneration: Sendable {
     mutating func wipe(_ partition: Int) {
         markChanged(partition)
         for item in partitions[partition].entries.all {
-            memoryBytes -= item.value.valueBytes + item.key.key.bytes.count + OverlayGeneration.entryOverheadBytes
+            memoryBytes -= item.entry.valueBytes + item.key.key.bytes.count + OverlayGeneration.entryOverheadBytes
             entryCount -= 1
         }
         partitions[partition].entries = OverlayEntries()
@@ -200,7 +202,7 @@ struct OverlayGeneration: Sendable {
             let changes = newer.partitions[partition]
             if changes.isWiped { wipe(partition) }
             markChanged(partition)
-            for item in changes.entries.all { set(partition, item.key.key, item.value) }
+            for item in changes.entries.all { set(partition, item.key.key, item.entry) }
             if let state = newer.states[partition] { states[partition] = state }
             if let register = newer.registers[partition] { registers[partition] = register }
         }

@@ -6,16 +6,16 @@ extension StorageView {
     func scan(_ request: ScanRequest) throws(StorageError) -> ScanPage {
         var request = request
         while true {
-            let (entries, reach) = try scanStep(request)
-            if !entries.isEmpty || reach == nil { return ScanPage(entries: entries, isLast: reach == nil) }
+            let (entries, resumeAfter) = try scanStep(request)
+            if !entries.isEmpty || resumeAfter == nil { return ScanPage(entries: entries, isLast: resumeAfter == nil) }
             // Unflushed purges have removed every key of this page. Read the next page, because the caller needs an
             // entry from which to continue.
-            request.after = reach
+            request.after = resumeAfter
         }
     }
 
-    /// Reads at most one page of the backend, and merges it with the overlay. The result's `reach` is the key up to
-    /// which it is complete, or `nil` at the end of the partition; see `NodeStorage.scanStep`.
+    /// Reads at most one page of the backend, and merges it with the overlay. The result's `resumeAfter` is the key up
+    /// to which it is complete, or `nil` at the end of the partition; see `NodeStorage.scanStep`.
     func scanStep(_ request: ScanRequest) throws(StorageError) -> ScanStep {
         var request = request
         request.limit = max(request.limit, 1)
@@ -37,11 +37,13 @@ extension StorageView {
         if unflushed.isEmpty { return stored }
         // The backend's page and the overlay's entries may each stop before the end of the range. The result is
         // complete only up to the lowest key at which one of them stops early.
-        let reach = [stored.reach, unflushed.count < request.limit ? nil : unflushed.last?.key].compactMap { $0 }.min()
+        let resumeAfter = [stored.resumeAfter, unflushed.count < request.limit ? nil : unflushed.last?.key].compactMap {
+            $0
+        }.min()
         let entries = Self.merge(unflushed, over: stored.entries, values: request.values)
-            .prefix { entry in reach.map { entry.key <= $0 } ?? true }
+            .prefix { entry in resumeAfter.map { entry.key <= $0 } ?? true }
         let page = Array(entries.prefix(request.limit))
-        return (page, entries.count > page.count ? page.last?.key : reach)
+        return (page, entries.count > page.count ? page.last?.key : resumeAfter)
     }
 
     static func merge(

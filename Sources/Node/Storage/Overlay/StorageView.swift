@@ -210,9 +210,9 @@ final class StorageView {
     }
 
     /// Adopts the transaction record that was read from the backend.
-    func load(_ register: Register, of partition: Int, parts: Int) {
+    func adopt(_ register: Register, of partition: Int, partCount: Int) {
         registers[partition] = register
-        registerPartCounts[partition] = parts
+        registerPartCounts[partition] = partCount
     }
 
     func wipe(_ partition: PartitionID) {

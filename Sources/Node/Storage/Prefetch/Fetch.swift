@@ -36,8 +36,8 @@ enum BackendRead: Sendable {
     }
 }
 
-/// Entries in key order, complete up to the key `reach`. A `reach` of `nil` means the end of the partition.
-typealias ScanStep = (entries: [ScanPage.Entry], reach: Key?)
+/// Entries in key order, complete up to the key `resumeAfter`. A `resumeAfter` of `nil` means the end of the partition.
+typealias ScanStep = (entries: [ScanPage.Entry], resumeAfter: Key?)
 
 extension StorageBackend {
     /// Scans up to the request's limit, even if the backend returns shorter pages.
@@ -50,8 +50,8 @@ extension StorageBackend {
         while true {
             let page = try checkedScan(nextRequest)
             entries += page.entries
-            guard page.reach != nil, entries.count < request.limit else { return (entries, page.reach) }
-            (nextRequest.after, nextRequest.limit) = (page.reach, request.limit - entries.count)
+            guard page.resumeAfter != nil, entries.count < request.limit else { return (entries, page.resumeAfter) }
+            (nextRequest.after, nextRequest.limit) = (page.resumeAfter, request.limit - entries.count)
         }
     }
 
@@ -61,11 +61,11 @@ extension StorageBackend {
         guard page.isLast || !page.entries.isEmpty else {
             throw StorageError(.io, "the backend returned an empty page that is not the last one")
         }
-        let reach = page.isLast ? nil : page.entries.last?.key
-        if let after = request.after, let reach, reach <= after {
+        let resumeAfter = page.isLast ? nil : page.entries.last?.key
+        if let after = request.after, let resumeAfter, resumeAfter <= after {
             throw StorageError(.damaged, "the backend returned keys out of order")
         }
-        return (page.entries, reach)
+        return (page.entries, resumeAfter)
     }
 }
 

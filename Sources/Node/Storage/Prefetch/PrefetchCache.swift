@@ -22,14 +22,15 @@ struct PrefetchCache {
     private var completed: ArraySlice<(fetch: Fetch, bytes: Int, until: UInt64)> = []
     private var evictedCount = 0
     private(set) var bytes = 0
-    private var count = 0
+    /// The number of reads that were added and have not expired, including unfinished and invalidated reads.
+    private var fetchCount = 0
 
     init(partitions: Int) {
         lookups = Array(repeating: [:], count: partitions)
         pages = Array(repeating: PrefetchedPages(), count: partitions)
     }
 
-    var isEmpty: Bool { count == 0 }
+    var isEmpty: Bool { fetchCount == 0 }
 
     @inline(__always)
     func lookup(_ partition: PartitionID, _ key: Key) -> Fetch? {
@@ -41,7 +42,7 @@ struct PrefetchCache {
     }
 
     mutating func add(_ fetch: Fetch) {
-        count += 1
+        fetchCount += 1
         switch fetch.read {
         case .record(let partition, let key), .version(let partition, let key):
             lookups[Int(partition.rawValue)][OverlayKey(key)] = fetch
@@ -68,7 +69,7 @@ struct PrefetchCache {
                 pages[Int(request.partition.rawValue)].remove(first.fetch, for: request)
             }
             completed.removeFirst()
-            (evictedCount, count) = (evictedCount - 1, count - 1)
+            (evictedCount, fetchCount) = (evictedCount - 1, fetchCount - 1)
             if isEmpty { removeAll() }
         }
     }
@@ -103,7 +104,7 @@ struct PrefetchCache {
                 continue
             }
             let changes = generation.partitions[partition].sorted().map { item -> (Key, OverlayEntry) in
-                let (key, entry) = (item.key, item.value)
+                let (key, entry) = (item.key, item.entry)
                 guard case .record(var record) = entry, record.value != nil else { return (key.key, entry) }
                 record.value = []
                 return (key.key, .record(record))

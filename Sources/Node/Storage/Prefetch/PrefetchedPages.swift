@@ -58,13 +58,13 @@ struct PrefetchedPages {
                 if isExact { return .unavailable(pages[index].fetch) }
                 continue
             }
-            if let after = request.after, let reach = stored.reach, reach <= after { continue }
+            if let after = request.after, let resumeAfter = stored.resumeAfter, resumeAfter <= after { continue }
             let entries = applyFlushes(stored, at: index)
             // A page that starts exactly where the request does is not trimmed. A corrupt backend may have returned
             // keys from before that start, and verification must see them.
             let remaining = entries.dropFirst(isExact ? 0 : entries.count(upTo: request.after, by: { $0.key }))
             let page = Array(remaining.prefix(request.limit))
-            return .ready((page, remaining.count > page.count ? page.last?.key : stored.reach))
+            return .ready((page, remaining.count > page.count ? page.last?.key : stored.resumeAfter))
         }
         return .missing
     }
@@ -73,16 +73,18 @@ struct PrefetchedPages {
         let page = pages[index]
         var entries = stored.entries
         for changes in page.unpatchedFlushes {
-            let end = stored.reach == nil ? changes.count : changes.count(upTo: stored.reach, by: { $0.key })
+            let end =
+                stored.resumeAfter == nil ? changes.count : changes.count(upTo: stored.resumeAfter, by: { $0.key })
             let inRange = changes[..<end].dropFirst(changes.count(upTo: page.after, by: { $0.key }))
             let matching = inRange.filter { $0.key.bytes.starts(with: page.prefix) }
             if !matching.isEmpty { entries = StorageView.merge(Array(matching), over: entries, values: false) }
         }
         pages[index].unpatchedFlushes = []
-        page.fetch.response = .page((entries, stored.reach))
+        page.fetch.response = .page((entries, stored.resumeAfter))
         return entries
     }
 
+    /// The number of pages whose `after` is at most `key`.
     private func count(upTo key: Key?) -> Int { pages.count(upTo: key, by: \.after) }
 }
 

@@ -22,7 +22,7 @@ package final class Prefetcher {
     /// the watchdog detect the problem. Otherwise the node would remain the leader of partitions that it cannot read.
     private var isHung = false
     /// The error that kept the reader threads from starting. If it is set, all reads run inline.
-    package private(set) var failure: StorageError?
+    package private(set) var poolStartError: StorageError?
     /// Whether completed reads stay cached beyond their lifetime, within the limits of the cache.
     package var keepsExpiredReads: Bool = false
     /// The number of reads that the pool has completed.
@@ -141,7 +141,7 @@ package final class Prefetcher {
             if !isPoolStarted { try pool.start() }
             isPoolStarted = true
         } catch {
-            failure = error
+            poolStartError = error
             stop()
             return false
         }

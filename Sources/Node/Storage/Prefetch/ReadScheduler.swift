@@ -10,7 +10,7 @@ package enum ReadLane: Int, CaseIterable, Sendable {
     /// Lookups for a client's request with many keys, which would otherwise delay all small requests.
     case manyKeys
 
-    package static func client(keys: Int) -> ReadLane { keys > 128 ? .manyKeys : .client }
+    package static func client(keyCount: Int) -> ReadLane { keyCount > 128 ? .manyKeys : .client }
 
     /// The maximum number of the lane's reads in the pool. On a saturated disk, these limits determine each lane's
     /// share. Replication gets the largest share, because every client request causes a lookup on each follower, and

@@ -15,6 +15,7 @@ final class ScrubThread: StorageWorker, @unchecked Sendable {
     }
 
     private let monitor: Monitor<State>
+    /// Returns a monotonic time in milliseconds.
     private let clock: @Sendable () -> UInt64
     private var scrubber: Scrubber
     /// How long until the next step, in milliseconds.

@@ -131,7 +131,7 @@ struct Scrubber {
                 computedDigest?.update(entry.key, from: nil, to: record.version, seed: seed)
             } else {
                 computedDigest = nil
-                _ = try verify(entry.key)
+                _ = try readOrReportCorruption(entry.key)
             }
         }
         try checkLookups(of: page)
@@ -153,7 +153,7 @@ struct Scrubber {
                 return
             } catch {
                 try throwIfUnavailable(error)
-                _ = try verify(entry.key)
+                _ = try readOrReportCorruption(entry.key)
             }
         }
     }
@@ -174,7 +174,7 @@ struct Scrubber {
         }
         var cost = 0
         if let key = page.entries.first?.key {
-            let record = try verify(key)
+            let record = try readOrReportCorruption(key)
             cost = Scrubber.recordCost + addToMetrics(key, record)
             computedDigest?.update(key, from: nil, to: record?.version, seed: seed)
         }
@@ -184,7 +184,7 @@ struct Scrubber {
 
     /// Reads a single record. A record that failed as part of a page may have been replaced or purged since, so it is
     /// reported as corrupt only if this read fails too.
-    private mutating func verify(_ key: Key) throws(StorageError) -> Record? {
+    private mutating func readOrReportCorruption(_ key: Key) throws(StorageError) -> Record? {
         do throws(StorageError) {
             return try backend.read(partitionID, key)
         } catch {
@@ -196,6 +196,7 @@ struct Scrubber {
         }
     }
 
+    /// Counts the record, and returns the size of its key and value; 0 if there is no record.
     private mutating func addToMetrics(_ key: Key, _ record: Record?) -> Int {
         guard let record else { return 0 }
         let bytes = key.bytes.count + (record.value?.count ?? 0)

@@ -3,6 +3,7 @@
 /// A node has three reserves for a full disk. The disk reserve is a threshold of free space. The journal's reserve is
 /// space that is set aside for journal entries. The `Ballast` consists of filler files that can be removed.
 package struct FreeSpace: Hashable, Sendable {
+    /// The free space that the disk reports.
     var free: Int
     /// The size of the free pages inside the backend's files. The journal cannot use them.
     var reusable = 0

@@ -9,9 +9,9 @@ struct MoveSpace {
     /// The space needed by the largest message with records for a new replica that did not fit.
     private var rejectedBytes: Int = 0
 
-    mutating func recordStatisticsRequest(staged: Int) {
+    mutating func recordStatisticsRequest(stagedBytes: Int) {
         stagedAtPreviousRequest = stagedAtLastRequest
-        stagedAtLastRequest = staged
+        stagedAtLastRequest = stagedBytes
     }
 
     /// The space that is available for new replicas. A margin is left above the disk reserve, for the journal's next
@@ -23,11 +23,11 @@ struct MoveSpace {
 
     /// Whether `size` bytes of records for a new replica fit.
     /// - Parameter available: the result of `availableBytes`.
-    mutating func admits(_ size: Int, available: Int, in space: FreeSpace, staged: Int) -> Bool {
+    mutating func admits(_ size: Int, available: Int, in space: FreeSpace, stagedBytes: Int) -> Bool {
         // Twice the size is needed, because the records are temporarily in both the journal and the backend.
         let needed: Int = 2 * size
         if available <= needed { rejectedBytes = max(rejectedBytes, needed) }
-        return available > needed + uncertainBytes(in: space, staged: staged)
+        return available > needed + uncertainBytes(in: space, stagedBytes: stagedBytes)
     }
 
     /// The free space to report to the controller for moves. The result is 0 while a rejected message still does not
@@ -37,7 +37,7 @@ struct MoveSpace {
     /// An upper bound for the space that recent writes may have used, but that `availableBytes` does not subtract.
     /// These writes need space in both the journal and the backend, and may have filled the backend's free pages since
     /// they were last measured.
-    private func uncertainBytes(in space: FreeSpace, staged: Int) -> Int {
-        space.unflushed + min(space.reusable, staged - stagedAtPreviousRequest)
+    private func uncertainBytes(in space: FreeSpace, stagedBytes: Int) -> Int {
+        space.unflushed + min(space.reusable, stagedBytes - stagedAtPreviousRequest)
     }
 }

@@ -31,7 +31,7 @@ package struct Reserves: Hashable, Sendable {
     /// The range of sizes that the journal's reserve can have on a volume. The reserve takes at most a quarter of the
     /// volume.
     /// - Parameter volumeBytes: the size of the volume; 0 if unknown.
-    func journalLengths(volumeBytes: UInt64) -> ClosedRange<Int> {
+    func journalReserveSizes(volumeBytes: UInt64) -> ClosedRange<Int> {
         let limit = volumeBytes > 0 ? Int(clamping: volumeBytes / 4) : .max
         return min(journalBytes, limit)...min(maximumJournalBytes, limit)
     }

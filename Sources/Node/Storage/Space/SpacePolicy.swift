@@ -70,7 +70,7 @@ package struct SpacePolicy: Hashable, Sendable {
     package var space: FreeSpace?
 
     /// Whether a leader may propose the write.
-    package func decide(asLeader write: Write) -> Decision {
+    package func decideAsLeader(write: Write) -> Decision {
         switch disk {
         case .corrupt: return .corrupt
         case .blocked: return .full
@@ -92,7 +92,7 @@ package struct SpacePolicy: Hashable, Sendable {
     /// Decides whether a follower may store records. If not, the follower drops the records, and the leader resends
     /// them.
     /// - Parameter bytes: the size of their values, excluding `ReclaimNote`s.
-    package func decide(asFollower bytes: Int) -> Decision {
+    package func decideAsFollower(valueBytes bytes: Int) -> Decision {
         if disk == .corrupt { return .corrupt }
         if writeBuffer == .overTwiceLimit, disk != .low || bytes > 0 { return .overloaded }
         guard bytes > 0 else { return .accept }

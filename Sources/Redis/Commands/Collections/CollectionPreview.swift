@@ -30,7 +30,7 @@ package struct CollectionPreview {
         }
 
         /// Returns no keys, because trees use only point reads.
-        func scan(prefix: Bytes, after: Key?, limit: Int) -> (keys: [Key], reach: Key?) { ([], nil) }
+        func scan(prefix: Bytes, after: Key?, limit: Int) -> (keys: [Key], resumeAfter: Key?) { ([], nil) }
     }
 
     private let key: Bytes

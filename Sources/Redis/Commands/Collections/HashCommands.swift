@@ -16,7 +16,7 @@ enum HashCommands {
         Command("hlen", 2, keys: .one) { .count(try $1.get($0[1], as: .hash)?.count ?? 0) },
         Command("hkeys", 2, keys: .one) { try replyWithContents($0, .keys, as: .array, $1) },
         Command("hvals", 2, keys: .one) { try replyWithContents($0, .values, as: .array, $1) },
-        Command("hgetall", 2, keys: .one) { try replyWithContents($0, .both, as: .map, $1) },
+        Command("hgetall", 2, keys: .one) { try replyWithContents($0, .keysAndValues, as: .map, $1) },
         Command("hrandfield", -2, .longRunning, keys: .one, randomFields),
         Command("hscan", -3, .longRunning, keys: .one, scan),
     ]
@@ -37,7 +37,7 @@ enum HashCommands {
 
     private static func set(_ field: Bytes, to value: Bytes, in hash: TreeCollection, _ context: CommandContext) throws
     {
-        try context.keyspace.checkLength(max(field.count, value.count))
+        try context.keyspace.checkValueLength(max(field.count, value.count))
         try hash.tree().upsert(field, value)
     }
 
@@ -89,7 +89,7 @@ enum HashCommands {
 
     private static func replies(_ items: [TreeItem], _ parts: Tree.Parts) -> [Reply] {
         var replies: [Reply] = []
-        replies.reserveCapacity(items.count * (parts == .both ? 2 : 1))
+        replies.reserveCapacity(items.count * (parts == .keysAndValues ? 2 : 1))
         for item in items {
             if parts != .values { replies.append(.bulk(item.key)) }
             if parts != .keys { replies.append(.bulk(item.value)) }
@@ -106,12 +106,12 @@ enum HashCommands {
 
     private static func getMany(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
         let tree = try openFieldTree(arguments, context)
-        var budget = ReplyBudget()
+        var replyBudget = ReplyBudget()
         return .array(
             try arguments[2...].map { field in
                 let value = try tree?.get(field)
-                try budget.addBytes(value?.count ?? 0)
-                try context.budget.holdForCommand(element: value ?? [])
+                try replyBudget.addBytes(value?.count ?? 0)
+                try context.budget.chargeCommandMemory(element: value ?? [])
                 return .optional(value)
             })
     }
@@ -126,15 +126,17 @@ enum HashCommands {
         }
         guard arguments.count == 4, arguments[3].keyword == "withvalues" else { throw CommandError.syntax }
         guard abs(count) <= Int64.max / 2 else { throw CommandError("value is out of range") }
-        return .pairs(replies(try openFieldTree(arguments, context)?.randomItems(count) ?? [], .both))
+        return .pairs(replies(try openFieldTree(arguments, context)?.randomItems(count) ?? [], .keysAndValues))
     }
 
     private static func scan(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
         // Redis checks the cursor first and then the key. It checks the options only if the key exists.
-        let cursor = try ScanOptions(arguments[2...2], key: arguments[1], context)
-        guard let tree = try openFieldTree(arguments, context) else { return cursor.reply([], next: nil, context) }
+        let cursorOnlyOptions = try ScanOptions(arguments[2...2], key: arguments[1], context)
+        guard let tree = try openFieldTree(arguments, context) else {
+            return cursorOnlyOptions.reply([], next: nil, context)
+        }
         let options = try ScanOptions(arguments[2...], key: arguments[1], context)
         let (items, next) = try tree.scan(options)
-        return options.reply(replies(items, .both), next: next, context)
+        return options.reply(replies(items, .keysAndValues), next: next, context)
     }
 }

@@ -23,7 +23,7 @@ enum ListCommands {
         guard createIfMissing || existing != nil else { return .count(0) }
         let list = existing ?? TreeCollection(replacing: arguments[1], as: .list, context)
         for element in arguments[2...] {
-            try context.keyspace.checkLength(element.count)
+            try context.keyspace.checkValueLength(element.count)
             try end.push(element, onto: list.tree())
         }
         try list.save(event: end.pushEvent)
@@ -42,7 +42,7 @@ enum ListCommands {
         guard let rank = rank(try arguments[2].integer(), count: list.count) else {
             throw CommandError("index out of range")
         }
-        try context.keyspace.checkLength(arguments[3].count)
+        try context.keyspace.checkValueLength(arguments[3].count)
         try list.tree().replaceValue(at: rank, with: arguments[3])
         try list.save(event: "lset")
         return .ok
@@ -71,7 +71,7 @@ enum ListCommands {
         guard let pivot = try tree.ranks(of: arguments[3], in: tree.ranks, reversed: false, limit: 1).first else {
             return .integer(-1)
         }
-        try context.keyspace.checkLength(arguments[4].count)
+        try context.keyspace.checkValueLength(arguments[4].count)
         try tree.insert(arguments[4], at: side == "before" ? pivot : pivot + 1)
         try list.save(event: "linsert")
         return .count(list.count)

@@ -90,7 +90,7 @@ enum ListPopCommands {
     {
         let timeout = try context.parseTimeout(seconds: arguments[arguments.count - 1])
         let keys = Array(arguments.dropFirst().dropLast())
-        for key in keys where try context.isReady(key, as: .list) {
+        for key in keys where try context.isReadyToPop(key, as: .list) {
             if let element = try popAndSave(1, from: end, of: key, context)?.first {
                 return .array([.bulk(key), element])
             }
@@ -110,7 +110,7 @@ enum ListPopCommands {
     private static func blockingMultiplePop(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
         let request = try MultiplePopArguments(arguments[2...])
         let timeout = try context.parseTimeout(seconds: arguments[1])
-        for key in request.keys where try context.isReady(key, as: .list) {
+        for key in request.keys where try context.isReadyToPop(key, as: .list) {
             guard let elements = try popAndSave(request.count, from: request.end, of: key, context) else { continue }
             return .array([.bulk(key), .array(elements)])
         }
@@ -135,8 +135,8 @@ enum ListPopCommands {
         throws -> Reply
     {
         let timeout = try context.parseTimeout(seconds: arguments[arguments.count - 1])
-        if try context.isReady(arguments[1], as: .list) { return try move(arguments, from: from, to: to, context) }
-        let reply: Reply = context.isStandalone ? .nullArray : .null
-        return context.wait(for: [arguments[1]], type: .list, timeout: timeout, otherwise: reply)
+        if try context.isReadyToPop(arguments[1], as: .list) { return try move(arguments, from: from, to: to, context) }
+        let timeoutReply: Reply = context.isOutsideTransactionOrScript ? .nullArray : .null
+        return context.wait(for: [arguments[1]], type: .list, timeout: timeout, otherwise: timeoutReply)
     }
 }

@@ -41,21 +41,22 @@ enum SortCommands {
 
         func run(_ context: CommandContext) throws -> Reply {
             let selected = shouldSort ? try sorted(context) : try unsorted(context)
-            var (budget, lookup) = (ReplyBudget(), SortLookup(context))
-            try budget.addElements(selected.count * getPatterns.count)
-            try context.budget.holdForCommand(selected.count * (getPatterns.count - 1) * Footprint.elementReferences)
+            var (replyBudget, lookup) = (ReplyBudget(), SortLookup(context))
+            try replyBudget.addElements(selected.count * getPatterns.count)
+            try context.budget.chargeCommandMemory(
+                selected.count * (getPatterns.count - 1) * Footprint.elementReferences)
             var values: [Bytes?] = []
             for element in selected {
                 for pattern in getPatterns {
                     let value = try lookup.value(of: pattern, for: element)
-                    try budget.addBytes(value?.count ?? 0)
+                    try replyBudget.addBytes(value?.count ?? 0)
                     values.append(value)
                 }
             }
             guard let destination else { return .array(values.map(Reply.optional)) }
             let list = TreeCollection(replacing: destination, as: .list, context)
             for value in values { try list.tree().append([], value ?? []) }
-            try list.saveResult(event: "sortstore")
+            try list.saveStoreCommandResult(event: "sortstore")
             return .count(values.count)
         }
 
@@ -82,7 +83,7 @@ enum SortCommands {
 
         private func sorted(_ context: CommandContext) throws -> [Bytes] {
             let elements = try elements(context) { 0..<$0 }
-            try context.budget.holdForCommand(elements.count * Footprint.elementReferences / 2)
+            try context.budget.chargeCommandMemory(elements.count * Footprint.elementReferences / 2)
             var lookup = SortLookup(context)
             let weights = try elements.map { try lookup.value(of: self.byPattern, for: $0) }
             let precedes: (Int, Int) -> Bool
@@ -91,7 +92,7 @@ enum SortCommands {
                     weights[right].map { weights[left]?.lexicographicallyPrecedes($0) ?? true } ?? false
                 }
             } else {
-                try context.budget.spend(weights.reduce(0) { $0 + Work.lookup + Work.examining($1?.count ?? 0) })
+                try context.budget.spend(weights.reduce(0) { $0 + Work.lookup + Work.bytewiseLoop($1?.count ?? 0) })
                 let scored = try zip(elements, weights).map { ScoredMember(member: $0, score: try Self.parseScore($1)) }
                 precedes = { scored[$0] < scored[$1] }
             }

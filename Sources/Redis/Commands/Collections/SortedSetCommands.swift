@@ -4,7 +4,7 @@ enum SortedSetCommands {
             Command("zadd", -4, .write, keys: .one) { try add($0, $1, AddOptions()) },
             Command("zcard", 2, keys: .one) { arguments, context in .count(try SortedSet(arguments[1], context).count)
             },
-            Command("zincrby", 4, .write, keys: .one) { try add($0, $1, AddOptions(increments: true)) },
+            Command("zincrby", 4, .write, keys: .one) { try add($0, $1, AddOptions(isIncrement: true)) },
             Command("zmscore", -3, keys: .one) { arguments, context in
                 let set = try SortedSet(arguments[1], context)
                 return .array(try arguments[2...].map { try set.score(of: $0).map(Reply.double) ?? .null })
@@ -20,7 +20,7 @@ enum SortedSetCommands {
         ] + SortedSetRanges.commands + SortedSetPops.commands + SortedSetAlgebra.commands
 
     private struct AddOptions {
-        var increments = false
+        var isIncrement = false
         var onlyNew = false
         var onlyExisting = false
         var onlyGreater = false
@@ -36,7 +36,7 @@ enum SortedSetCommands {
                 case "gt": onlyGreater = true
                 case "lt": onlyLess = true
                 case "ch": countsChanges = true
-                case "incr": increments = true
+                case "incr": isIncrement = true
                 default: break options
                 }
                 rest.removeFirst()
@@ -46,14 +46,16 @@ enum SortedSetCommands {
             if onlyGreater && onlyLess || onlyNew && (onlyGreater || onlyLess) {
                 throw CommandError("GT, LT, and/or NX options at the same time are not compatible")
             }
-            if increments, rest.count > 2 { throw CommandError("INCR option supports a single increment-element pair") }
+            if isIncrement, rest.count > 2 {
+                throw CommandError("INCR option supports a single increment-element pair")
+            }
         }
 
         /// The member's new score, or `nil` if the options forbid the update.
         func score(for argument: Double, old: Double?) throws -> Double? {
             guard let old else { return onlyExisting ? nil : argument }
             guard !onlyNew else { return nil }
-            let new = increments ? old + argument : argument
+            let new = isIncrement ? old + argument : argument
             guard !new.isNaN else { throw CommandError("resulting score is not a number (NaN)") }
             return onlyGreater && new <= old || onlyLess && new >= old ? nil : new
         }
@@ -75,8 +77,8 @@ enum SortedSetCommands {
             try set.put(ScoredMember(member: element.member, score: new), replacing: old)
             if old == nil || options.countsChanges { addedOrChangedCount += 1 }
         }
-        try set.save(event: options.increments ? "zincr" : "zadd")
-        return options.increments ? result : .count(addedOrChangedCount)
+        try set.save(event: options.isIncrement ? "zincr" : "zadd")
+        return options.isIncrement ? result : .count(addedOrChangedCount)
     }
 
     private static func remove(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {

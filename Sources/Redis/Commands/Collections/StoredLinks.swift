@@ -54,7 +54,7 @@ package enum StoredLinks {
 
     /// Returns a page's contribution to its tree's link checksum, or `nil` if the page is invalid.
     package static func linkChecksum(ofPage number: Int, _ value: Bytes) -> UInt64? {
-        guard var reader = try? Envelope.open(value, as: .page), let stamp = try? reader.fixed() else { return nil }
+        guard var reader = try? Envelope.open(value, as: .page), let stamp = try? reader.fixed64() else { return nil }
         let bodyOffset: Int = value.count - reader.remaining
         if (try? reader.byte()) == 0xFF { return 0 &- linkHash(number, stamp) }
         return (try? TreeNode(decoding: value, from: bodyOffset)).map {

@@ -53,7 +53,7 @@ enum StreamCommands {
             if argument.keyword == "nomkstream" { mayCreate = false } else { requested = try NewID(argument) }
             rest.removeFirst()
         }
-        try trim.validate(isRequired: false)
+        try trim.validate(requiresThreshold: false)
         guard let requested, !rest.isEmpty, rest.count.isMultiple(of: 2) else { throw CommandError.arity("xadd") }
         guard requested != .exact(.min) else { throw CommandError("The ID specified in XADD must be greater than 0-0") }
         let stream = try EntryStream(arguments[1], context)
@@ -72,7 +72,7 @@ enum StreamCommands {
         while !rest.isEmpty {
             guard try trim.parse(&rest) else { throw CommandError.syntax }
         }
-        try trim.validate(isRequired: true)
+        try trim.validate(requiresThreshold: true)
         let stream = try EntryStream(arguments[1], context)
         let removed = try trim.apply(to: stream)
         try stream.save()

@@ -61,6 +61,7 @@ package final class Command: Sendable {
         self.handler = handler
     }
 
+    /// Whether the command has either of the flags `write` and `mayWrite`.
     package var mayWrite: Bool { !flags.isDisjoint(with: [.write, .mayWrite]) }
 
     /// The keys among the arguments. If the arguments are malformed, the result may be incomplete or empty.

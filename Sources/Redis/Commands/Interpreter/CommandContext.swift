@@ -40,7 +40,7 @@ package final class CommandContext {
     /// Whether the client's token permits writes.
     package var hasWritePermission = true
     /// Whether the command runs outside a transaction or script. Only then can it block or continue later.
-    package var isStandalone = true
+    package var isOutsideTransactionOrScript = true
     /// Whether replies go to a client rather than to a script. Only then may commands return `Reply.encoded`.
     package var encodesReplies = false
     /// The client's position in the queue of blocked clients. It is set only while a blocking command is being retried.
@@ -51,12 +51,13 @@ package final class CommandContext {
     /// The flush commands that scripts have called. The audit trail needs them, because a listener cannot see which
     /// commands a script calls.
     package internal(set) var scriptFlushes: Flushes = Flushes()
+    /// What the command waits for, if it has called `wait` outside a transaction or script.
     package private(set) var pendingWait: Wait?
     /// The position that the command has passed to `continueLater` in this run, if any.
     package private(set) var nextResumePosition: Bytes?
     private var publishedBytes = 0
     /// The number of records that commands with the flag `removal` have stored.
-    private var removalStoreCount = 0
+    private var removalStoredValueCount = 0
     /// The size of the outbox when the last command started. If that command fails, its messages and events are rolled
     /// back to this savepoint. Like the savepoint for records, it does not nest.
     private var outboxSavepoint: Int = 0
@@ -75,7 +76,7 @@ package final class CommandContext {
     /// Whether PUBLISH has run.
     package var hasPublished: Bool { publishedBytes > 0 }
     /// Whether every record that the request has stored so far came from a command with the flag `removal`.
-    package var hasStoredOnlyForRemovals: Bool { removalStoreCount == keyspace.records.requestStoredValueCount }
+    package var hasStoredOnlyForRemovals: Bool { removalStoredValueCount == keyspace.records.requestStoredValueCount }
 
     /// Runs a resolved command. A `CommandError` becomes the reply, and all other errors are thrown.
     package func call(_ command: Command, _ arguments: [Bytes]) throws -> Reply {
@@ -90,7 +91,7 @@ package final class CommandContext {
         let storeCountBefore = keyspace.records.requestStoredValueCount
         defer {
             if command.flags.contains(.removal) {
-                removalStoreCount += keyspace.records.requestStoredValueCount - storeCountBefore
+                removalStoredValueCount += keyspace.records.requestStoredValueCount - storeCountBefore
             }
         }
         try budget.spend(arguments.reduce(Work.edit) { $0 + Work.perValue + $1.count / 2 })
@@ -124,7 +125,7 @@ package final class CommandContext {
         let size = reply.size
         try CommandAbort.checkReply(size: earlierBytes + size.bytes)
         try budget.spend(Work.sending(size.bytes))
-        try budget.holdForRequest(size.bytes + size.values * Self.framingBytes)
+        try budget.chargeRequestMemory(size.bytes + size.values * Self.framingBytes)
         return reply.encoded(as: version)
     }
 
@@ -172,16 +173,17 @@ package final class CommandContext {
     /// remain after one is set aside for each client that has waited longer.
     /// - Throws: `CommandError.wrongType` if the key has another type. On a retry it returns `false` instead, so that
     ///   the client keeps waiting as it does in Redis.
-    package func isReady(_ key: Bytes, as type: ValueType) throws -> Bool {
+    package func isReadyToPop(_ key: Bytes, as type: ValueType) throws -> Bool {
         guard let entry = try ticket == nil ? get(key, as: type) : get(key), entry.type == type else { return false }
-        return !isStandalone
+        return !isOutsideTransactionOrScript
             || entry.count > environment.waiterCount(for: key, in: database, type: type, group: nil, before: ticket)
     }
 
     /// Returns the number of the group's blocked readers that arrived before this client. A read must leave entries for
     /// them.
     func earlierReaderCount(of group: Bytes, at key: Bytes) -> Int {
-        isStandalone ? environment.waiterCount(for: key, in: database, type: .stream, group: group, before: ticket) : 0
+        isOutsideTransactionOrScript
+            ? environment.waiterCount(for: key, in: database, type: .stream, group: group, before: ticket) : 0
     }
 
     /// Arranges for the client to block until a key is ready, and for the command to run again then. This method
@@ -191,7 +193,7 @@ package final class CommandContext {
         for keys: [Bytes], type: ValueType, group: Bytes? = nil, timeout: UInt64, retryArguments: [Bytes]? = nil,
         otherwise reply: Reply
     ) -> Reply {
-        if isStandalone {
+        if isOutsideTransactionOrScript {
             pendingWait = Wait(keys: keys, type: type, group: group, timeout: timeout, retryArguments: retryArguments)
         }
         return reply

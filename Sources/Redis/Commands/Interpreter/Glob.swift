@@ -12,7 +12,7 @@ package struct Glob: Hashable, Sendable {
 
     /// The bytes that every match starts with.
     package var literalPrefix: Bytes {
-        Array(pattern.prefix(CommandLimits.keyBytes).prefix { !"*?[\\".utf8.contains($0) })
+        Array(pattern.prefix(CommandLimits.maximumKeyBytes).prefix { !"*?[\\".utf8.contains($0) })
     }
 
     /// Matches without a budget. Use it only for short patterns and texts, because it takes O(pattern length × text
@@ -32,7 +32,8 @@ package struct Glob: Hashable, Sendable {
     /// Matches `text`, and periodically passes the number of steps taken to `charge`.
     /// - Parameter steps: the number of steps that have not been passed to `charge` yet.
     private func matches(_ text: Bytes, steps: inout Int, charge: (Int) throws -> Void) rethrows -> Bool {
-        var (position, index, stars) = (0, 0, 0)
+        var (position, index, starGroups) = (0, 0, 0)
+        /// Where to resume after a mismatch: `position` is in the pattern, and `index` is in the text.
         var lastStar: (position: Int, index: Int)?
         while index < text.count {
             steps += 1
@@ -43,8 +44,8 @@ package struct Glob: Hashable, Sendable {
             if position < pattern.count, pattern[position] == UInt8(ascii: "*") {
                 position += 1
                 if position == pattern.count { return true }
-                if pattern[position] != UInt8(ascii: "*") { stars += 1 }
-                if stars > Self.maximumStarGroups { return false }
+                if pattern[position] != UInt8(ascii: "*") { starGroups += 1 }
+                if starGroups > Self.maximumStarGroups { return false }
                 lastStar = (position, index)
             } else if position < pattern.count, let next = match(text[index], at: position, steps: &steps) {
                 (position, index) = (next, index + 1)

@@ -1,5 +1,6 @@
 /// A message for subscribers, which is delivered once the group commit that produced it is durable.
 package enum Publication: Sendable {
+    /// A message from PUBLISH. The unlabelled value is its payload.
     case message(channel: Bytes, Bytes)
     /// A keyspace event. The unlabelled value is its name, such as `del`. The names of its channels are built only on
     /// delivery, because one command can emit hundreds of thousands of events.
@@ -33,7 +34,7 @@ package enum Publication: Sendable {
             let prefix: Bytes = channels.contains(.keyspace) ? Array("__keyspace@\(database)__:".utf8) : []
             // Skip a channel name that exceeds the length limit. The limits on patterns alone do not bound the time
             // that matching them against the name takes.
-            if !prefix.isEmpty, prefix.count + key.count <= CommandLimits.channelBytes {
+            if !prefix.isEmpty, prefix.count + key.count <= CommandLimits.maximumChannelBytes {
                 messages.append((prefix + key, Array(name.utf8)))
             }
             if channels.contains(.keyevent) { messages.append((Array("__keyevent@\(database)__:\(name)".utf8), key)) }

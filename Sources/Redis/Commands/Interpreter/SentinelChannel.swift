@@ -13,7 +13,7 @@ package enum SentinelChannel {
         +failover-state-reconf-slaves +slave-reconf-sent +slave-reconf-inprog +slave-reconf-done +replica-reconf-done
         """.split(separator: " ").map { Array($0.utf8) })
 
-    package static func contains(_ channel: Bytes) -> Bool {
+    package static func isReserved(_ channel: Bytes) -> Bool {
         (channel.first == UInt8(ascii: "+") || channel.first == UInt8(ascii: "-")) && reserved.contains(channel)
     }
 }

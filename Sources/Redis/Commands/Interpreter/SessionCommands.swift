@@ -53,13 +53,13 @@ enum SessionCommands {
 
     private static func publish(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
         let (channel, message) = (arguments[1], arguments[2])
-        guard channel.count <= CommandLimits.channelBytes else {
-            throw CommandAbort.tooLarge("the name is longer than \(CommandLimits.channelBytes) bytes")
+        guard channel.count <= CommandLimits.maximumChannelBytes else {
+            throw CommandAbort.tooLarge("the name is longer than \(CommandLimits.maximumChannelBytes) bytes")
         }
-        guard !SentinelChannel.contains(channel) else {
+        guard !SentinelChannel.isReserved(channel) else {
             throw CommandError("this channel is reserved for Sentinel's messages; publish on another one")
         }
-        try context.keyspace.checkLength(message.count)
+        try context.keyspace.checkValueLength(message.count)
         try context.publish(message, to: channel)
         var receiverCount = try subscriberCount(of: channel, context)
         for (pattern, clients) in context.environment.subscriberCountsByPattern

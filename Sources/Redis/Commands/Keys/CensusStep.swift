@@ -2,7 +2,7 @@ import KVProtocols
 
 /// The key statistics of one numbered database, as INFO reports them. All keys are counted, but the expiry statistics
 /// are estimated from a sample.
-package struct KeyCount: Hashable, Sendable {
+package struct KeyStatistics: Hashable, Sendable {
     package var keys: Int = 0
     package var expiringKeys: Int = 0
     /// The sum of the expiring keys' TTLs, in milliseconds. It is a `Double`, because distant expiry times would
@@ -13,7 +13,7 @@ package struct KeyCount: Hashable, Sendable {
 
     package var averageTTL: Int { Int(min(totalTTL / Double(max(expiringKeys, 1)), 9e18)) }
 
-    package mutating func add(_ other: KeyCount) {
+    package mutating func add(_ other: KeyStatistics) {
         keys += other.keys
         expiringKeys += other.expiringKeys
         totalTTL += other.totalTTL
@@ -31,7 +31,8 @@ package struct CensusStep {
     private static let maximumSampleBytes: Int = 256 << 10
 
     /// The statistics of the keys that this step listed, indexed by database number.
-    package private(set) var counts: [KeyCount] = Array(repeating: KeyCount(), count: CommandLimits.databaseCount)
+    package private(set) var counts: [KeyStatistics] = Array(
+        repeating: KeyStatistics(), count: CommandLimits.databaseCount)
     /// The step's cost, as a number of listed keys. A kilobyte of values counts as one key.
     package private(set) var cost: Int = 0
     /// The position of the next step; `nil` after the last database.
@@ -51,15 +52,15 @@ package struct CensusStep {
             let readBytesBefore: Int = context.keyspace.records.readBytes
             let page = try context.keyspace.scan(database, after: after, limit: KeyWalk.pageSize)
             counts[database].add(try Self.count(page.keys, in: database, context))
-            cost += page.reach == nil ? page.keys.count : KeyWalk.pageSize
+            cost += page.resumeAfter == nil ? page.keys.count : KeyWalk.pageSize
             cost += (context.keyspace.records.readBytes - readBytesBefore) >> 10
-            after = page.reach
+            after = page.resumeAfter
             if after == nil { database += 1 }
         }
         nextPosition = database < counts.count ? [0, UInt8(database)] + (after ?? []) : nil
     }
 
-    private static func count(_ keys: [Bytes], in database: Int, _ context: CommandContext) throws -> KeyCount {
+    private static func count(_ keys: [Bytes], in database: Int, _ context: CommandContext) throws -> KeyStatistics {
         let (records, sampleSize): (RecordSet, Int) = (context.keyspace.records, min(keys.count, maximumSampleKeys))
         let sample: [Key] = try (0..<sampleSize).map {
             try context.keyspace.storedKey(keys[$0 * keys.count / sampleSize], in: database)
@@ -82,7 +83,7 @@ package struct CensusStep {
                 if expiresAt > context.now { ttls.append(Double(expiresAt - context.now)) }
             }
         }
-        var count: KeyCount = KeyCount()
+        var count: KeyStatistics = KeyStatistics()
         count.keys = keys.count
         count.expiringKeys = keys.count * ttls.count / max(sampledCount, 1)
         count.totalTTL = ttls.reduce(0, +) * Double(count.expiringKeys) / Double(max(ttls.count, 1))

@@ -53,7 +53,7 @@ enum ExpiryCommands {
 
     private static func replyWithExpiry(_ key: Bytes, in form: ExpiryForm, _ context: CommandContext) throws -> Reply {
         guard let deadline = try context.expiry(of: key) else { return .integer(-2) }
-        return .integer(deadline == 0 ? -1 : form.time(until: deadline, now: context.now))
+        return .integer(deadline == 0 ? -1 : form.time(fromDeadline: deadline, now: context.now))
     }
 
     private static func persist(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {

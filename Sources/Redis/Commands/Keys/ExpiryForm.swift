@@ -39,7 +39,7 @@ enum ExpiryForm {
 
     /// Converts an expiry time in milliseconds since 1970 to this form, rounded to the nearest unit. This is the
     /// inverse of `deadline`.
-    func time(until deadline: UInt64, now: UInt64) -> Int64 {
+    func time(fromDeadline deadline: UInt64, now: UInt64) -> Int64 {
         let milliseconds = Int64(clamping: isRelative ? deadline - min(now, deadline) : deadline)
         return milliseconds / millisecondsPerUnit
             + (2 * (milliseconds % millisecondsPerUnit) >= millisecondsPerUnit ? 1 : 0)

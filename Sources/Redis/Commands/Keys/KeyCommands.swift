@@ -37,7 +37,7 @@ enum KeyCommands {
         guard key != target, try replacing || !context.contains(target),
             let entry = try context.keyspace.take(key, in: context.database)
         else { return false }
-        try context.keyspace.put(target, entry, in: context.database, isAlwaysNew: true)
+        try context.keyspace.put(target, entry, in: context.database, alwaysEmitsNewEvent: true)
         context.notify(.generic, "rename_from", key)
         context.notify(.generic, "rename_to", target)
         return true
@@ -70,7 +70,8 @@ enum KeyCommands {
             return .integer(0)
         }
 
-        try context.keyspace.put(target, TreePages.copy(entry, of: key, context), in: database, isAlwaysNew: true)
+        try context.keyspace.put(
+            target, TreePages.copy(entry, of: key, context), in: database, alwaysEmitsNewEvent: true)
         context.keyspace.notify(.generic, "copy_to", target, in: database)
         return .integer(1)
     }

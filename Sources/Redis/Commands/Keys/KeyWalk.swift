@@ -14,14 +14,14 @@ enum KeyWalk {
     static func visitAll(prefix: Bytes = [], _ context: CommandContext, _ visit: ([Bytes]) throws -> Void) throws {
         var position = context.resumePosition
         let allowance = ReadAllowance(context)
-        for _ in 0..<(context.isStandalone ? pagesPerStep : maximumPages) {
+        for _ in 0..<(context.isOutsideTransactionOrScript ? pagesPerStep : maximumPages) {
             let page = try context.keyspace.scan(context.database, prefix: prefix, after: position, limit: pageSize)
             try visit(page.keys)
-            guard let pageEnd = page.reach else { return }
+            guard let pageEnd = page.resumeAfter else { return }
             position = pageEnd
-            if context.isStandalone, allowance.isSpent { break }
+            if context.isOutsideTransactionOrScript, allowance.isSpent { break }
         }
-        guard context.isStandalone, let position else {
+        guard context.isOutsideTransactionOrScript, let position else {
             throw CommandAbort(
                 CommandError(
                     "the command examines more than \(maximumPages * pageSize) keys inside a transaction or script; "

@@ -34,7 +34,7 @@ struct RandomKey {
         while !page.isComplete, remainingScans > 0 {
             var branches = [first]
             while branches.count == 1, remainingScans > 0, depth <= first.bytes.count {
-                branches = try self.childBranches(of: first, depth: depth)
+                branches = try self.firstKeysOfChildBranches(of: first, depth: depth)
                 depth += 1
             }
             // Accept a small branch with a probability proportional to its size. Otherwise a few unusual keys would be
@@ -55,12 +55,12 @@ struct RandomKey {
         guard first.bytes.count >= depth else { return ([first], true) }
         let prefix = Array(first.bytes.prefix(depth))
         let page = try scan(after: first, limit: Self.pageSize - 1)
-        return ([first] + page.keys.prefix { $0.hasPrefix(prefix) }, page.reach?.hasPrefix(prefix) != true)
+        return ([first] + page.keys.prefix { $0.hasPrefix(prefix) }, page.resumeAfter?.hasPrefix(prefix) != true)
     }
 
     /// Returns the first key of each child branch. Among the keys that share their first `depth` bytes with `first`,
     /// that is the lowest key for each value of the next byte.
-    private mutating func childBranches(of first: Key, depth: Int) throws -> [Key] {
+    private mutating func firstKeysOfChildBranches(of first: Key, depth: Int) throws -> [Key] {
         let prefix = Array(first.bytes.prefix(depth))
         var (branches, last) = ([first], first)
         while let key = try nextLiveKey(after: Self.end(ofBranch: last, depth: depth), prefix: prefix) {
@@ -88,14 +88,14 @@ struct RandomKey {
         while remainingScans > 0 {
             let page = try scan(after: position, limit: limit)
             if let key = page.keys.first { return key.hasPrefix(prefix) ? key : nil }
-            guard let pageEnd = page.reach, pageEnd.hasPrefix(prefix) else { return nil }
+            guard let pageEnd = page.resumeAfter, pageEnd.hasPrefix(prefix) else { return nil }
             (position, limit) = (pageEnd, 2 * Self.pageSize)
         }
         return nil
     }
 
-    /// Scans one page. In the result, `reach` is the last key examined, or `nil` at the end of the database.
-    private mutating func scan(after: Key?, limit: Int) throws -> (keys: [Key], reach: Key?) {
+    /// Scans one page. In the result, `resumeAfter` is the last key examined, or `nil` at the end of the database.
+    private mutating func scan(after: Key?, limit: Int) throws -> (keys: [Key], resumeAfter: Key?) {
         remainingScans -= 1
         return try records.scan(prefix: databasePrefix, after: after, limit: limit)
     }

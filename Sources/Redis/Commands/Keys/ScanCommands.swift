@@ -13,7 +13,7 @@ enum ScanCommands {
         var (found, replyBytes) = ([Reply](), 0)
         try KeyWalk.visitAll(prefix: pattern.literalPrefix, context) { keys in
             for key in keys where try pattern.matches(key, within: context.budget) {
-                try context.budget.holdForCommand(element: key)
+                try context.budget.chargeCommandMemory(element: key)
                 found.append(.bulk(key))
                 replyBytes += key.count
             }
@@ -54,7 +54,7 @@ enum ScanCommands {
                 context.database, prefix: options.pattern?.literalPrefix ?? [], after: next,
                 limit: pageIndex == 0 ? options.count + 1 : KeyWalk.pageSize)
             keys += page.keys
-            next = page.reach
+            next = page.resumeAfter
             if keys.count > options.count {
                 return (Array(keys.prefix(options.count)), try position(of: keys[options.count - 1], context))
             }

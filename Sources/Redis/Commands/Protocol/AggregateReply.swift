@@ -40,7 +40,7 @@ struct AggregateReply {
     mutating func append(_ value: Reply) throws {
         guard encodesValues else {
             let size = value.size
-            try budget.holdForCommand(size.bytes + size.values * (Footprint.array + Footprint.elementReferences))
+            try budget.chargeCommandMemory(size.bytes + size.values * (Footprint.array + Footprint.elementReferences))
             return values.append(value)
         }
         let before = output.count
@@ -49,7 +49,7 @@ struct AggregateReply {
         encodedCount += 1
         try CommandAbort.checkReply(size: output.count)
         // Charge 50% extra, because a growing array has spare capacity.
-        try budget.holdForCommand((output.count - before) * 3 / 2)
+        try budget.chargeCommandMemory((output.count - before) * 3 / 2)
     }
 
     var reply: Reply {

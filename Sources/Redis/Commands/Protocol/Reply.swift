@@ -35,8 +35,11 @@ package enum Reply: Hashable, Sendable {
     package static let ok = Reply.status(Array("OK".utf8))
 
     package static func count(_ number: Int) -> Reply { .integer(Int64(number)) }
+    /// A bulk string.
     package static func text(_ text: String) -> Reply { .bulk(Array(text.utf8)) }
+    /// A simple string, which is the case `status`.
     package static func simple(_ text: String) -> Reply { .status(Array(text.utf8)) }
+    /// An error reply. The text must start with the error code, such as `ERR`.
     package static func failure(_ text: String) -> Reply { .error(Array(text.utf8)) }
     package static func optional(_ value: Bytes?) -> Reply { value.map(Reply.bulk) ?? .null }
 

@@ -110,7 +110,7 @@ enum ScriptCommands {
 
     private static func load(_ text: Bytes, _ context: CommandContext) throws -> Reply {
         guard context.hasWritePermission else { throw CommandError.noPermission("script|load") }
-        try context.keyspace.checkLength(text.count)
+        try context.keyspace.checkValueLength(text.count)
         let digest = try compile(text, context).digest
         let (key, value) = (try context.keyspace.scriptKey(digest), RecordSet.Value(text))
         if try context.keyspace.records.get(key) != value { try context.keyspace.records.put(key, value) }

@@ -51,13 +51,16 @@ package struct ScriptRun {
 
     /// Runs the script, and then restores the context's settings, such as the database that the script has selected.
     func perform(with engine: any ScriptEngine) throws -> Reply {
-        let saved = (context.database, context.version, context.hasWritePermission, context.isStandalone)
+        let saved = (
+            context.database, context.version, context.hasWritePermission, context.isOutsideTransactionOrScript
+        )
         let encodesReplies = context.encodesReplies
         defer {
-            (context.database, context.version, context.hasWritePermission, context.isStandalone) = saved
+            (context.database, context.version, context.hasWritePermission, context.isOutsideTransactionOrScript) =
+                saved
             context.encodesReplies = encodesReplies
         }
-        (context.isStandalone, context.encodesReplies) = (false, false)
+        (context.isOutsideTransactionOrScript, context.encodesReplies) = (false, false)
         if isReadOnly { context.hasWritePermission = false }
         return try engine.run(self)
     }

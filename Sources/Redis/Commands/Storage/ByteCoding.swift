@@ -17,7 +17,7 @@ extension Bytes {
     package mutating func appendCount(_ count: Int) { appendVarint(UInt64(clamping: count)) }
 
     /// Appends eight bytes, big-endian.
-    package mutating func appendFixed(_ number: UInt64) {
+    package mutating func appendFixed64(_ number: UInt64) {
         Swift.withUnsafeBytes(of: number.bigEndian) { append(contentsOf: $0) }
     }
 
@@ -72,7 +72,7 @@ package struct ByteReader {
     }
 
     /// Reads eight bytes, big-endian.
-    package mutating func fixed() throws -> UInt64 {
+    package mutating func fixed64() throws -> UInt64 {
         let start = try skip(8).lowerBound
         return bytes.withUnsafeBytes { UInt64(bigEndian: $0.loadUnaligned(fromByteOffset: start, as: UInt64.self)) }
     }

@@ -4,6 +4,7 @@ import KVProtocols
 package struct ExpiryEvents {
     /// The key prefix of each numbered database.
     private let databasePrefixes: [Bytes]
+    /// The enabled kinds of notification channels: `keyspace`, `keyevent` or both.
     private let channels: EventClasses
 
     /// Returns `nil` if `expired` events are disabled, or the Redis database is being restored.

@@ -38,8 +38,9 @@ package struct KeyLayout: Hashable, Sendable {
 
     /// The key of one part of a listener's deduplication record. The record starts in part 0, and a long record
     /// continues in further parts.
-    /// - Parameter sender: the listener's ID.
-    package func deduplicationKey(sender: UInt64, part: Int) -> Key { key("!d/\(String(sender, radix: 16))/\(part)") }
+    package func deduplicationKey(listenerID: UInt64, part: Int) -> Key {
+        key("!d/\(String(listenerID, radix: 16))/\(part)")
+    }
 
     package var deduplicationPrefix: Bytes { prefix + "!d/".utf8 }
 

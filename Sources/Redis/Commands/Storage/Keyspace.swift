@@ -44,6 +44,7 @@ package final class Keyspace {
     /// The enabled classes of keyspace events, from the root that was parsed last. They are current, because every
     /// access to a key parses the root again if it has changed.
     private var eventClasses: EventClasses = []
+    /// The immediately due reclaim tasks for trees that were scheduled while a full disk cannot store them.
     private var newTreeTasks: [ReclaimTask] = []
     private var cachedRoot: (root: Root, prefixes: [Bytes?])?
 
@@ -76,10 +77,10 @@ package final class Keyspace {
 
     /// Replaces the key's entry. The pages of a replaced collection are reclaimed, unless the new entry has the same
     /// tree. If the new entry has expired, or is an empty collection other than a stream, the key is deleted instead.
-    /// - Parameter isAlwaysNew: emits the `new` event even if the key exists, as RENAME and COPY do in Redis.
-    package func put(_ key: Bytes, _ entry: Entry, in database: Int, isAlwaysNew: Bool = false) throws {
+    /// - Parameter alwaysEmitsNewEvent: emits the `new` event even if the key exists, as RENAME and COPY do in Redis.
+    package func put(_ key: Bytes, _ entry: Entry, in database: Int, alwaysEmitsNewEvent: Bool = false) throws {
         let (recordKey, isTruncated) = try encodedKey(of: key, in: database)
-        if entry.type == .string { try checkLength(entry.payload.count) }
+        if entry.type == .string { try checkValueLength(entry.payload.count) }
         let skipsComparison: Bool =
             try allowsBlindWrites && records.peek(recordKey).map { Envelope.isPresent(in: $0.bytes) } != true
         let old = skipsComparison ? nil : try head(at: recordKey)
@@ -88,7 +89,7 @@ package final class Keyspace {
         let isEmpty = entry.count == 0 && entry.type != .string && entry.type != .stream
         let isKept = !isEmpty && (entry.expiresAt == 0 || entry.expiresAt > records.now)
         if skipsComparison, emitsEvents(.expired) { try records.compareIfExpired(recordKey) }
-        if !isEmpty, emitsEvents(.new), try isAlwaysNew || records.peek(recordKey) == nil {
+        if !isEmpty, emitsEvents(.new), try alwaysEmitsNewEvent || records.peek(recordKey) == nil {
             notify(.new, "new", key, in: database)
         }
         try moveExpiryTask(of: recordKey, from: old, to: isKept ? entry : nil)
@@ -101,7 +102,7 @@ package final class Keyspace {
 
     private func recordChange(of key: Bytes, in database: Int, type: ValueType) throws {
         guard changedCollections.last.map({ $0 != (database, key, type) }) ?? true else { return }
-        try budget.holdForRequest(Footprint.elementReferences + Footprint.of(key))
+        try budget.chargeRequestMemory(Footprint.elementReferences + Footprint.of(key))
         changedCollections.append((database, key, type))
     }
 
@@ -130,11 +131,11 @@ package final class Keyspace {
 
     /// Throws if `length` exceeds the limit on values. Call this before building a string or element, so that a huge
     /// length allocates nothing.
-    package func checkLength(_ length: Int) throws {
+    package func checkValueLength(_ length: Int) throws {
         guard length > records.limits.valueBytes else { return }
         let text =
             "string exceeds maximum allowed size of \(records.limits.valueBytes) bytes (limits.max_redis_value_bytes"
-            + (records.limits.valueBytes < CommandLimits.maximumValueBytes ? " or max_value_bytes)" : ")")
+            + (records.limits.valueBytes < CommandLimits.valueBytesCeiling ? " or max_value_bytes)" : ")")
             + (clusterLevel < ClusterLevel.largeRedisValues
                 ? "; values above max_value_bytes need `kv upgrade finish`" : "")
         // Redis also rejects a length above its own maximum, but continues the transaction. The error for such a length
@@ -149,17 +150,17 @@ package final class Keyspace {
     /// records.
     /// - Parameter prefix: narrows the scan. Most keys without this prefix are skipped, but the caller must still
     ///   filter.
-    /// - Returns: the keys, and in `reach` the position at which to continue, or `nil` at the end. The position stays
-    ///   valid across FLUSHDB and SWAPDB.
+    /// - Returns: the keys, and in `resumeAfter` the position at which to continue, or `nil` at the end. The position
+    ///   stays valid across FLUSHDB and SWAPDB.
     package func scan(_ database: Int, prefix: Bytes = [], after: Bytes?, limit: Int) throws -> (
-        keys: [Bytes], reach: Bytes?
+        keys: [Bytes], resumeAfter: Bytes?
     ) {
         let spacePrefix = try spacePrefix(of: database)
         // Plain ASCII is stored unchanged, even at the start of a truncated key.
         let plainPrefix = prefix.prefix(256).prefix { $0 &- 1 < 0x7F && $0 != UInt8(ascii: "%") }
         let start = after.flatMap { try? Key(validating: spacePrefix + $0) }
         let page = try records.scan(prefix: spacePrefix + plainPrefix, after: start, limit: limit)
-        var (keys, pageEnd) = ([Bytes](), page.reach)
+        var (keys, pageEnd) = ([Bytes](), page.resumeAfter)
         let readBytesLimit = records.readBytes + records.limits.maximumReadBytes / 8
         for recordKey in page.keys {
             if let key = try redisKey(at: recordKey, in: spacePrefix) { keys.append(key) }
@@ -183,8 +184,8 @@ package final class Keyspace {
     }
 
     private func encodedKey(of key: Bytes, in database: Int) throws -> (key: Key, isTruncated: Bool) {
-        guard key.count <= CommandLimits.keyBytes else {
-            throw CommandAbort.tooLarge("the key has \(key.count) bytes; the limit is \(CommandLimits.keyBytes)")
+        guard key.count <= CommandLimits.maximumKeyBytes else {
+            throw CommandAbort.tooLarge("the key has \(key.count) bytes; the limit is \(CommandLimits.maximumKeyBytes)")
         }
         try budget.spend(Work.perValue + Work.hashing(key.count))
         return KeyLayout.storedKey(key, in: try spacePrefix(of: database))

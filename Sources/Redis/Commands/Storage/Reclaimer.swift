@@ -11,8 +11,8 @@ package struct Reclaimer {
     /// The position in the task queue: all tasks up to this key have been processed or deleted. `nil` before the first
     /// task.
     private var lastTaskKey: Key?
-    /// The key of the task in progress, and the key up to which that task's records have been deleted (`reach`).
-    private var progress: (task: Key, reach: Key)?
+    /// The key of the task in progress, and the key up to which that task's records have been deleted (`resumeAfter`).
+    private var progress: (task: Key, resumeAfter: Key)?
 
     package var unrecordedGarbage = UnrecordedGarbage()
 
@@ -68,8 +68,8 @@ package struct Reclaimer {
             guard !hasReachedStepLimit(records), try processTask(at: key, in: keyspace) else { return true }
             lastTaskKey = key
         }
-        lastTaskKey = page.reach.flatMap { $0 < firstFutureKey ? $0 : nil }
-        let next = page.keys.first { $0 >= firstFutureKey } ?? page.reach
+        lastTaskKey = page.resumeAfter.flatMap { $0 < firstFutureKey ? $0 : nil }
+        let next = page.keys.first { $0 >= firstFutureKey } ?? page.resumeAfter
         if lastTaskKey == nil, let due = next.flatMap({ ReclaimTask.dueTime(of: $0, in: layout) }) {
             nextDueAt = min(nextDueAt ?? .max, due)
         }
@@ -101,7 +101,7 @@ package struct Reclaimer {
     /// Deletes the next batch of a task's records. Returns true if no records remain.
     private mutating func deleteRecords(of task: ReclaimTask, at key: Key, in keyspace: Keyspace) throws -> Bool {
         let records = keyspace.records
-        let after = progress?.task == key ? progress?.reach : nil
+        let after = progress?.task == key ? progress?.resumeAfter : nil
         let page = try records.scan(prefix: task.prefix(in: keyspace.layout), after: after, limit: Self.recordsPerStep)
         try records.prefetch(page.keys, upTo: Self.bytesPerStep)
         for recordKey in page.keys {
@@ -110,7 +110,7 @@ package struct Reclaimer {
             progress = (key, recordKey)
             if records.readBytes >= 2 * Self.bytesPerStep { return false }
         }
-        progress = page.reach.map { (key, $0) }
+        progress = page.resumeAfter.map { (key, $0) }
         return progress == nil
     }
 

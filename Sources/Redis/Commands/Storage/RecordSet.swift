@@ -7,9 +7,9 @@ package protocol RecordSource: AnyObject {
     /// Tombstones and expired records may be included.
     func read(_ keys: [Key]) throws -> [Record?]
     /// Returns up to `limit` live keys that have the prefix and follow `after`, in ascending order. In the result,
-    /// `reach` is the last key examined, after which the next scan continues, or `nil` at the end. A page may be empty
-    /// although more keys follow.
-    func scan(prefix: Bytes, after: Key?, limit: Int) throws -> (keys: [Key], reach: Key?)
+    /// `resumeAfter` is the last key examined, after which the next scan continues, or `nil` at the end. A page may be
+    /// empty although more keys follow.
+    func scan(prefix: Bytes, after: Key?, limit: Int) throws -> (keys: [Key], resumeAfter: Key?)
     /// Called periodically while a group commit runs. Throwing interrupts the group commit.
     /// - Parameter totalWork: the units of work that `RequestBudget` has charged to the group commit, including the
     ///   work that is about to be done.
@@ -51,11 +51,12 @@ package final class RecordSet {
     }
 
     /// The state of one record in this group commit.
-    private struct Slot {
+    private struct CachedRecord {
         var value: Value?
         /// The version of the live record that was read.
         var version: Version?
         var expiresAt: UInt64 = 0
+        /// Whether the source returned a record that has expired but is still stored.
         var hasExpired: Bool = false
         var isCompared = false
         var isWritten = false
@@ -66,6 +67,7 @@ package final class RecordSet {
         var readBytes = 0
         var writtenRecords = 0
         var writtenBytes = 0
+        /// The number of writes that were not deletes. A rollback does not lower it.
         var storedValues = 0
     }
 
@@ -77,10 +79,10 @@ package final class RecordSet {
     package var isComparisonExempt: ((Key) -> Bool)?
     private let source: any RecordSource
     private var scanner: BudgetedScanner = BudgetedScanner()
-    private var slotIndices: [Key: Int] = [:]
-    /// The key of each element of `slots`. They are in order of first use, so that seeded runs are reproducible.
+    private var cacheIndices: [Key: Int] = [:]
+    /// The key of each element of `cache`. They are in order of first use, so that seeded runs are reproducible.
     private var keys: [Key] = []
-    private var slots: [Slot] = []
+    private var cache: [CachedRecord] = []
     private var undoLog: [(index: Int, value: Value?, wasWritten: Bool)] = []
     /// The position in `undoLog` at which the current command started.
     private var commandSavepoint = 0
@@ -88,8 +90,8 @@ package final class RecordSet {
     private var undoLogGrowthBytes = 0
     private var usage = Usage()
     private var usageAtRequestStart = Usage()
-    /// The indices in `slots` of the records that were written without being read, and so have no version.
-    private var unreadSlots: Set<Int> = []
+    /// The indices in `cache` of the records that were written without being read, and so have no version.
+    private var unreadIndices: Set<Int> = []
 
     package init(source: any RecordSource, now: UInt64, limits: CommandLimits) {
         self.source = source
@@ -102,77 +104,79 @@ package final class RecordSet {
 
     /// Reads a record, and adds it to the transaction's comparisons.
     package func get(_ key: Key) throws -> Value? {
-        let index = try loadSlot(key)
+        let index = try loadIntoCache(key)
         try addComparison(index)
-        return slots[index].value
+        return cache[index].value
     }
 
     /// Reads a record that another record validates, such as a page whose stamp is in its parent. If `isExpected`
     /// accepts the value, the record is not compared. Otherwise it is compared, and the result is `nil`.
     package func get(_ key: Key, isExpected: (Bytes) -> Bool) throws -> Bytes? {
-        let index = try loadSlot(key)
-        if let bytes = slots[index].value?.bytes, isExpected(bytes) { return bytes }
+        let index = try loadIntoCache(key)
+        if let bytes = cache[index].value?.bytes, isExpected(bytes) { return bytes }
         try addComparison(index)
         return nil
     }
 
     /// Reads a record that no reply depends on, without comparing it.
-    func peek(_ key: Key) throws -> Value? { slots[try loadSlot(key)].value }
+    func peek(_ key: Key) throws -> Value? { cache[try loadIntoCache(key)].value }
 
     /// The version of the record before this group commit; `nil` if it was absent.
     package func version(of key: Key) throws -> Version? {
-        let index = try loadSlot(key)
+        let index = try loadIntoCache(key)
         try addComparison(index)
-        return slots[index].version
+        return cache[index].version
     }
 
     /// Loads records from the source in batches, which is faster than one request per record.
     /// - Parameter bytes: loading stops after this many bytes.
     package func prefetch(_ requestedKeys: [Key], upTo bytes: Int = .max) throws {
         try budget.spend(requestedKeys.count * Work.lookup)
-        var missing = requestedKeys.filter { slotIndices[$0] == nil }[...]
+        var missing = requestedKeys.filter { cacheIndices[$0] == nil }[...]
         let before = usage.readBytes
         while !missing.isEmpty, usage.readBytes - before < bytes {
             let found = try read(Array(missing.prefix(256)))
-            for (key, record) in zip(missing, found) where slotIndices[key] == nil { try addSlot(key, record) }
+            for (key, record) in zip(missing, found) where cacheIndices[key] == nil { try addToCache(key, record) }
             missing = missing.dropFirst(max(found.count, 1))
         }
     }
 
     /// Whether this group commit has written or deleted the record.
-    package func isWritten(_ key: Key) -> Bool { slotIndices[key].map { slots[$0].isWritten } ?? false }
+    package func isWritten(_ key: Key) -> Bool { cacheIndices[key].map { cache[$0].isWritten } ?? false }
 
     /// The value that this group commit has written for the key; `nil` if there is none or the record was deleted.
     package func writtenValue(of key: Key) -> Value? {
-        slotIndices[key].flatMap { slots[$0].isWritten ? slots[$0].value : nil }
+        cacheIndices[key].flatMap { cache[$0].isWritten ? cache[$0].value : nil }
     }
 
     /// Adds a record to the comparisons if it has expired but is still stored, so that the store reports the expiry
     /// before the record is overwritten. Use this only for a key that is about to be written, so that the limit on
     /// writes also bounds these comparisons.
     func compareIfExpired(_ key: Key) throws {
-        let index: Int = try loadSlot(key)
-        guard slots[index].hasExpired, !slots[index].isCompared, !slots[index].isWritten,
+        let index: Int = try loadIntoCache(key)
+        guard cache[index].hasExpired, !cache[index].isCompared, !cache[index].isWritten,
             isComparisonExempt?(key) != true
         else {
             return
         }
-        slots[index].isCompared = true
+        cache[index].isCompared = true
         usage.comparedRecords += 1
         usageAtRequestStart.comparedRecords += 1
     }
 
     /// Like `RecordSource.scan`, with this group commit's writes applied. Those writes may make the page exceed
     /// `limit`.
-    package func scan(prefix: Bytes, after: Key?, limit: Int) throws -> (keys: [Key], reach: Key?) {
+    package func scan(prefix: Bytes, after: Key?, limit: Int) throws -> (keys: [Key], resumeAfter: Key?) {
         let page = try scanner.page(prefix: prefix, after: after, limit: limit, from: source, budget: budget)
         guard usage.writtenRecords > 0 else { return page }
         try budget.spend(keys.count * Work.step)
-        var found = page.keys.filter { key in slotIndices[key].map { !slots[$0].isWritten } ?? true }
-        for (key, slot) in zip(keys, slots) where slot.isWritten && slot.value != nil && key.hasPrefix(prefix) {
-            if after.map({ $0 < key }) ?? true, page.reach.map({ key <= $0 }) ?? true { found.append(key) }
+        var found = page.keys.filter { key in cacheIndices[key].map { !cache[$0].isWritten } ?? true }
+        for (key, cached) in zip(keys, cache) where cached.isWritten && cached.value != nil && key.hasPrefix(prefix) {
+            if after.map({ $0 < key }) ?? true, page.resumeAfter.map({ key <= $0 }) ?? true { found.append(key) }
         }
-        return (try budget.withTemporaryMemory { try budget.sorted(found, length: \.bytes.count, by: <) }, page.reach)
+        return (
+            try budget.withTemporaryMemory { try budget.sorted(found, length: \.bytes.count, by: <) }, page.resumeAfter
+        )
     }
 
     private func read(_ keys: [Key]) throws -> [Record?] {
@@ -180,48 +184,48 @@ package final class RecordSet {
         return try source.read(keys)
     }
 
-    /// Returns the record's index in `slots`, and reads the record from the source if necessary.
-    private func loadSlot(_ key: Key) throws -> Int {
+    /// Returns the record's index in `cache`, and reads the record from the source if necessary.
+    private func loadIntoCache(_ key: Key) throws -> Int {
         try budget.spend(Work.lookup)
-        guard let index = slotIndices[key] else { return try addSlot(key, try read([key]).first ?? nil) }
-        if !slots[index].isWritten, !unreadSlots.isEmpty, unreadSlots.contains(index) {
-            slots[index] = try makeSlot(for: try read([key]).first ?? nil)
-            unreadSlots.remove(index)
+        guard let index = cacheIndices[key] else { return try addToCache(key, try read([key]).first ?? nil) }
+        if !cache[index].isWritten, !unreadIndices.isEmpty, unreadIndices.contains(index) {
+            cache[index] = try makeCachedRecord(for: try read([key]).first ?? nil)
+            unreadIndices.remove(index)
         }
         return index
     }
 
-    private func makeSlot(for record: Record?) throws -> Slot {
+    private func makeCachedRecord(for record: Record?) throws -> CachedRecord {
         guard let record, let bytes = record.value, record.expiresAt == 0 || record.expiresAt > now else {
-            return Slot(hasExpired: record?.value != nil)
+            return CachedRecord(hasExpired: record?.value != nil)
         }
         usage.readBytes += bytes.count
         guard usage.readBytes - usageAtRequestStart.readBytes <= limits.maximumReadBytes else {
             throw CommandAbort.overLimit("reads more than \(limits.maximumReadBytes) bytes")
         }
         try budget.spend(Work.copying(bytes.count))
-        try budget.holdForRequest(bytes.count)
-        return Slot(
+        try budget.chargeRequestMemory(bytes.count)
+        return CachedRecord(
             value: Value(bytes, expiresAt: record.expiresAt), version: record.version, expiresAt: record.expiresAt)
     }
 
     @discardableResult
-    private func addSlot(_ key: Key, _ record: Record?) throws -> Int {
-        try budget.holdForRequest(Footprint.record)
-        slots.append(try makeSlot(for: record))
+    private func addToCache(_ key: Key, _ record: Record?) throws -> Int {
+        try budget.chargeRequestMemory(Footprint.record)
+        cache.append(try makeCachedRecord(for: record))
         keys.append(key)
-        slotIndices[key] = slots.count - 1
-        return slots.count - 1
+        cacheIndices[key] = cache.count - 1
+        return cache.count - 1
     }
 
     private func addComparison(_ index: Int) throws {
-        guard !slots[index].isCompared, !slots[index].isWritten, isComparisonExempt?(keys[index]) != true else {
+        guard !cache[index].isCompared, !cache[index].isWritten, isComparisonExempt?(keys[index]) != true else {
             return
         }
         guard usage.comparedRecords - usageAtRequestStart.comparedRecords < limits.maximumReadKeys else {
             throw CommandAbort.overLimit("reads more than \(limits.maximumReadKeys) keys")
         }
-        slots[index].isCompared = true
+        cache[index].isCompared = true
         usage.comparedRecords += 1
     }
 
@@ -237,16 +241,16 @@ package final class RecordSet {
         }
         try budget.spend(Work.edit + Work.copying(value?.bytes.count ?? 0))
         let index: Int
-        if let existing = slotIndices[key] {
+        if let existing = cacheIndices[key] {
             index = existing
         } else {
-            index = try addSlot(key, nil)
-            unreadSlots.insert(index)
+            index = try addToCache(key, nil)
+            unreadIndices.insert(index)
         }
         try evictLongValue(at: index)
         let bytesBefore = usage.writtenBytes
         if value != nil { usage.storedValues += 1 }
-        undoLog.append((index, slots[index].value, slots[index].isWritten))
+        undoLog.append((index, cache[index].value, cache[index].isWritten))
         set(index, value, isWritten: true)
         guard usage.writtenRecords - usageAtRequestStart.writtenRecords <= limits.maximumWrittenRecords else {
             throw CommandAbort.overWriteLimit("\(limits.maximumWrittenRecords) records")
@@ -254,7 +258,7 @@ package final class RecordSet {
         guard usage.writtenBytes - usageAtRequestStart.writtenBytes <= limits.maximumWrittenBytes else {
             throw CommandAbort.overWriteLimit("\(limits.maximumWrittenBytes) bytes")
         }
-        try budget.holdForRequest(usage.writtenBytes - bytesBefore)
+        try budget.chargeRequestMemory(usage.writtenBytes - bytesBefore)
         undoLogGrowthBytes += Footprint.array + (undoLog[undoLog.count - 1].value?.bytes.count ?? 0)
         if undoLogGrowthBytes > min(limits.maximumReadBytes, limits.maximumWrittenBytes, CommandLimits.transactionBytes)
         {
@@ -265,24 +269,26 @@ package final class RecordSet {
     /// Evicts a long value that was neither compared nor written, so that overwriting it does not keep the old and the
     /// new value in memory. The old value can be read again after a rollback.
     private func evictLongValue(at index: Int) throws {
-        let slot: Slot = slots[index]
-        guard !slot.isWritten, !slot.isCompared, let length = slot.value?.bytes.count, length > 16 << 10 else { return }
-        slots[index] = Slot()
-        unreadSlots.insert(index)
-        try budget.holdForRequest(-length)
+        let cached: CachedRecord = cache[index]
+        guard !cached.isWritten, !cached.isCompared, let length = cached.value?.bytes.count, length > 16 << 10 else {
+            return
+        }
+        cache[index] = CachedRecord()
+        unreadIndices.insert(index)
+        try budget.chargeRequestMemory(-length)
     }
 
     private func set(_ index: Int, _ value: Value?, isWritten: Bool) {
-        if slots[index].isWritten {
+        if cache[index].isWritten {
             usage.writtenRecords -= 1
-            usage.writtenBytes -= slots[index].value?.bytes.count ?? 0
+            usage.writtenBytes -= cache[index].value?.bytes.count ?? 0
         }
         if isWritten {
             usage.writtenRecords += 1
             usage.writtenBytes += value?.bytes.count ?? 0
         }
-        slots[index].value = value
-        slots[index].isWritten = isWritten
+        cache[index].value = value
+        cache[index].isWritten = isWritten
     }
 
     // MARK: Limits and rollback
@@ -311,7 +317,7 @@ package final class RecordSet {
 
     /// Whether the writes since `beginNextRequest` include anything but deletes and the values that `isExempt` accepts.
     package func hasRequestStoredValues(except isExempt: (Key, Bytes) -> Bool) -> Bool {
-        undoLog.contains { write in slots[write.index].value.map { !isExempt(keys[write.index], $0.bytes) } ?? false }
+        undoLog.contains { write in cache[write.index].value.map { !isExempt(keys[write.index], $0.bytes) } ?? false }
     }
 
     /// The number of values stored since `beginNextRequest`, including values that were rolled back.
@@ -349,13 +355,13 @@ package final class RecordSet {
     package var readBytes: Int { usage.readBytes }
 
     package var comparisons: [Comparison] {
-        zip(keys, slots).compactMap {
+        zip(keys, cache).compactMap {
             $1.isCompared ? Comparison(key: $0, version: $1.version, expiresAt: $1.expiresAt) : nil
         }
     }
 
     /// The final value of each written record; `nil` for a delete.
     package var writes: [(key: Key, value: Value?)] {
-        zip(keys, slots).compactMap { $1.isWritten ? ($0, $1.value) : nil }
+        zip(keys, cache).compactMap { $1.isWritten ? ($0, $1.value) : nil }
     }
 }

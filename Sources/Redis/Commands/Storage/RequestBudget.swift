@@ -64,24 +64,24 @@ package final class RequestBudget {
     package func limitMemory(to bytes: Int) { memoryLimit = bytes }
 
     /// Charges memory until the next command starts.
-    func holdForCommand(_ bytes: Int) throws {
+    func chargeCommandMemory(_ bytes: Int) throws {
         commandBytes += bytes
         guard requestBytes + commandBytes <= memoryLimit else { throw CommandAbort.tooMuchMemory(limit: memoryLimit) }
     }
 
     /// Charges memory for an element that the command collects, including the element's slots in two arrays or a hash
     /// table. The charge lasts until the next command starts.
-    func holdForCommand(element: Bytes) throws {
-        try holdForCommand(Footprint.elementReferences + Footprint.of(element))
+    func chargeCommandMemory(element: Bytes) throws {
+        try chargeCommandMemory(Footprint.elementReferences + Footprint.of(element))
     }
 
     /// Charges memory until the request ends. A negative number releases that many bytes.
-    func holdForRequest(_ bytes: Int) throws {
+    func chargeRequestMemory(_ bytes: Int) throws {
         requestBytes += bytes
-        try holdForCommand(0)
+        try chargeCommandMemory(0)
     }
 
-    /// Runs `body`, and then releases the memory that it charged with `holdForCommand`.
+    /// Runs `body`, and then releases the memory that it charged with `chargeCommandMemory`.
     func withTemporaryMemory<Result>(_ body: () throws -> Result) rethrows -> Result {
         let before = commandBytes
         defer { commandBytes = before }
@@ -97,7 +97,7 @@ package final class RequestBudget {
     ) throws -> [Element] {
         let rounds = Int.bitWidth - elements.count.leadingZeroBitCount
         try spend(rounds * elements.reduce(0) { $0 + Work.step + length($1) / 2 })
-        try holdForCommand(elements.count * MemoryLayout<Element>.stride * 3 / 2)
+        try chargeCommandMemory(elements.count * MemoryLayout<Element>.stride * 3 / 2)
         return elements.sorted(by: precedes)
     }
 }
@@ -121,7 +121,7 @@ enum Work {
     /// Sending a reply, which copies it several times into memory that has to be mapped first.
     static func sending(_ bytes: Int) -> Int { 2 * bytes }
     /// Running a loop that handles each byte separately.
-    static func examining(_ bytes: Int) -> Int { 2 * bytes }
+    static func bytewiseLoop(_ bytes: Int) -> Int { 2 * bytes }
     /// Matching a pattern. Each step compares one element of the pattern, which takes several branches.
     static func matching(_ steps: Int) -> Int { 10 * steps }
     /// Computing a cryptographic hash.
@@ -142,13 +142,13 @@ enum Footprint {
 
 extension CommandAbort {
     package static let tooMuchWork = overLimit("needs more work than one request may do")
-    package static let replyTooLong = overLimit("returns more than \(CommandLimits.replyBytes) bytes")
+    package static let replyTooLong = overLimit("returns more than \(CommandLimits.maximumReplyBytes) bytes")
 
     package static func tooMuchMemory(limit: Int) -> CommandAbort {
         overLimit("needs more than \(limit) bytes of memory")
     }
 
     static func checkReply(size: Int) throws {
-        if size > CommandLimits.replyBytes { throw replyTooLong }
+        if size > CommandLimits.maximumReplyBytes { throw replyTooLong }
     }
 }

@@ -3,7 +3,7 @@ import KVProtocols
 /// The page trees of collections that were deleted on a full disk, which has no space for their reclaim tasks. The list
 /// exists only in the leader's memory until the `Reclaimer` can write the tasks.
 package struct UnrecordedGarbage {
-    private static let pageSize = 1_000
+    private static let keysPerScan = 1_000
     /// The limit on scans, which keeps a request within its budget, however many tombstones or trees there are.
     private static let maximumScans = 1_000
 
@@ -11,9 +11,9 @@ package struct UnrecordedGarbage {
 
     package init() {}
 
-    /// Replaces the reclaim tasks that the current request has written for trees with direct deletes. It removes those
-    /// tasks, deletes as many of the trees' pages as the request's write limit allows, and remembers the trees that
-    /// have pages left.
+    /// Deletes trees directly, instead of through the reclaim tasks that the current request has written for them. It
+    /// removes those tasks, deletes as many of the trees' pages as the request's write limit allows, and remembers the
+    /// trees that have pages left.
     package init(replacingTasksOf keyspace: Keyspace) throws {
         let (records, layout) = (keyspace.records, keyspace.layout)
         var remainingScans = Self.maximumScans
@@ -37,13 +37,13 @@ package struct UnrecordedGarbage {
         var after: Key?
         while remainingScans > 0, records.remainingWrites > 0 {
             remainingScans -= 1
-            let page = try records.scan(prefix: prefix, after: after, limit: pageSize)
-            for key in page.keys {
+            let scanResult = try records.scan(prefix: prefix, after: after, limit: keysPerScan)
+            for key in scanResult.keys {
                 guard records.remainingWrites > 0 else { return false }
                 try records.put(key, nil)
             }
-            guard let pageEnd = page.reach else { return true }
-            after = pageEnd
+            guard let lastKey = scanResult.resumeAfter else { return true }
+            after = lastKey
         }
         return false
     }

@@ -27,15 +27,15 @@ package struct WriteSet {
     private var steps: [Step] = []
 
     /// Divides the writes into steps. Deletes come first, because a full disk accepts them and they free space for the
-    /// other writes. A step ends once it has `records` writes or at least `bytes` bytes, so its last write may take it
-    /// over the size limit.
-    package init(id: UInt64, _ writes: [Write], in layout: KeyLayout, records: Int, bytes: Int) {
+    /// other writes. A step ends once it has `stepRecords` writes or at least `stepBytes` bytes, so its last write may
+    /// take it over the size limit.
+    package init(id: UInt64, _ writes: [Write], in layout: KeyLayout, stepRecords: Int, stepBytes: Int) {
         self.id = id
         self.layout = layout
         for isDelete in [true, false] {
             var size: Int = .max
             for write in writes where (write.value == nil) == isDelete {
-                if size >= bytes || steps[steps.count - 1].writes.count >= records {
+                if size >= stepBytes || steps[steps.count - 1].writes.count >= stepRecords {
                     steps.append(Step())
                     size = 0
                 }

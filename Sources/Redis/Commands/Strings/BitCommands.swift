@@ -16,7 +16,7 @@ enum BitCommands {
         var entry = try context.get(arguments[1], as: .string) ?? Entry(payload: [])
         let wasSet = index < entry.payload.count && entry.payload[index] & mask != 0
         if index >= entry.payload.count || wasSet != (bit == 1) {
-            try context.keyspace.checkLength(index + 1)
+            try context.keyspace.checkValueLength(index + 1)
             entry.payload.padWithZeros(to: index + 1)
             if wasSet != (bit == 1) { entry.payload[index] ^= mask }
             try context.put(arguments[1], entry, event: "setbit")
@@ -39,7 +39,7 @@ enum BitCommands {
             if start < 0, start > end { return .integer(0) }
             bits = bitRange(from: start, through: end, unit: try parseUnit(arguments.dropFirst(4).first), in: value)
         }
-        try context.budget.spend(Work.examining(byteRange(of: bits).count))
+        try context.budget.spend(Work.bytewiseLoop(byteRange(of: bits).count))
         return .count(byteRange(of: bits).reduce(0) { $0 + (value[$1] & mask(of: bits, at: $1)).nonzeroBitCount })
     }
 
@@ -54,7 +54,7 @@ enum BitCommands {
         let bits = bitRange(from: start, through: end ?? -1, unit: unit, in: value)
         for index in byteRange(of: bits) {
             // The bit is often near the start, so the whole range is not charged in advance.
-            if index.isMultiple(of: 1_024) { try context.budget.spend(Work.examining(1_024)) }
+            if index.isMultiple(of: 1_024) { try context.budget.spend(Work.bytewiseLoop(1_024)) }
             let found = (bit == 1 ? value[index] : ~value[index]) & mask(of: bits, at: index)
             if found != 0 { return .count(8 * index + found.leadingZeroBitCount) }
         }
@@ -68,16 +68,16 @@ enum BitCommands {
         guard operation != "not" || arguments.count == 4 else {
             throw CommandError("BITOP NOT must be called with a single source key.")
         }
-        var (result, size) = (Bytes(), 0)
+        var (result, combinedBytes) = (Bytes(), 0)
         for position in 3..<arguments.count {
             var source = try context.get(arguments[position], as: .string)?.payload ?? []
             // A source key that is listed several times counts towards the read limit only once, so that limit does not
             // bound the work.
-            size += max(source.count, result.count)
-            guard size <= context.limits.maximumReadBytes else {
+            combinedBytes += max(source.count, result.count)
+            guard combinedBytes <= context.limits.maximumReadBytes else {
                 throw CommandAbort.overLimit("combines more than \(context.limits.maximumReadBytes) bytes")
             }
-            try context.budget.spend(Work.examining(max(source.count, result.count)))
+            try context.budget.spend(Work.bytewiseLoop(max(source.count, result.count)))
             source.padWithZeros(to: result.count)
             result.padWithZeros(to: source.count)
             switch operation {

@@ -1,5 +1,6 @@
 /// BITFIELD and BITFIELD_RO.
 enum BitFieldCommands {
+    /// In a handler, `$0` is the arguments, starting with the command's name, and `$1` is the `CommandContext`.
     static let all = [
         Command("bitfield", -2, .write, keys: .one) { try run(parseOperations(in: $0, $1), on: $0[1], $1) },
         Command("bitfield_ro", -2, keys: .one) { arguments, context in
@@ -59,7 +60,7 @@ enum BitFieldCommands {
         // As in Redis, the string grows even for a write that fails.
         let length = operations.lazy.filter { $0.action != .get }.map(\.field.byteRange.upperBound).max() ?? 0
         let grows = length > entry.payload.count
-        if grows { try context.keyspace.checkLength(length) }
+        if grows { try context.keyspace.checkValueLength(length) }
         entry.payload.padWithZeros(to: length)
         var isChanged = false
         let replies = operations.map { operation -> Reply in

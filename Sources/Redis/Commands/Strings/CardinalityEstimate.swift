@@ -7,8 +7,8 @@ enum CardinalityEstimate {
     /// Estimates the cardinality.
     /// - Parameter histogram: the number of registers with each value, from 0 to the largest value that a hash can
     ///   produce.
-    static func count(histogram: ArraySlice<Int>, registers: Int) -> Int64 {
-        let size: Double = Double(registers)
+    static func count(histogram: ArraySlice<Int>, registerCount: Int) -> Int64 {
+        let size: Double = Double(registerCount)
         let saturated: Double = size * tau(1 - Double(histogram.last ?? 0) / size)
         let middle: Double = histogram.dropFirst().dropLast().reversed().reduce(saturated) { ($0 + Double($1)) / 2 }
         let sum: Double = middle + size * sigma(Double(histogram.first ?? 0) / size)

@@ -44,8 +44,8 @@ enum CommonSubsequence {
                 "the strings are too long for LCS; the product of their lengths exceeds \(maximumCells)")
         }
         let cells = (first.count + 1) * (second.count + 1)
-        try context.budget.spend(Work.examining(cells))
-        try context.budget.holdForCommand(cells * MemoryLayout<UInt16>.stride)
+        try context.budget.spend(Work.bytewiseLoop(cells))
+        try context.budget.chargeCommandMemory(cells * MemoryLayout<UInt16>.stride)
         let matches = findMatches(first, second)
         let length = Reply.count(matches.reduce(0) { $0 + $1.length })
         if options.wantsLength { return length }

@@ -1,5 +1,6 @@
 /// Commands that treat a string as a number. They keep the key's expiry.
 enum CounterCommands {
+    /// In a handler, `$0` is the arguments, starting with the command's name, and `$1` is the `CommandContext`.
     static let all = [
         Command("incr", 2, .write, keys: .one) { try add(1, to: $0[1], $1) },
         Command("decr", 2, .write, keys: .one) { try add(-1, to: $0[1], $1) },

@@ -20,10 +20,15 @@ enum FloatIncrement {
     /// would have if it were written without an exponent.
     static func work(for text: Bytes) -> Int {
         let maximumDigits = 10_000
-        let exponent = text.suffix(maximumDigits).reversed().prefix { $0 | 0x20 != 0x65 && $0 | 0x20 != 0x70 }
+        let reversedExponentText = text.suffix(maximumDigits).reversed().prefix {
+            $0 | 0x20 != 0x65 && $0 | 0x20 != 0x70
+        }
         let power =
-            exponent.count == text.count
-            ? 0 : exponent.reversed().reduce(0) { $1 &- 0x30 < 10 ? min($0 * 10 + Int($1 - 0x30), maximumDigits) : $0 }
+            reversedExponentText.count == text.count
+            ? 0
+            : reversedExponentText.reversed().reduce(0) {
+                $1 &- 0x30 < 10 ? min($0 * 10 + Int($1 - 0x30), maximumDigits) : $0
+            }
         let digits = min(text.count + power, maximumDigits)
         return Work.edit + digits * Work.perValue + digits * digits / 16
     }

@@ -90,7 +90,8 @@ struct HyperLogLog {
             try budget.spend(3 * Self.registerCount)
             for index in 0..<Self.registerCount { histogram[Int(denseRegister(index))] += 1 }
         }
-        return CardinalityEstimate.count(histogram: histogram[...(65 - Self.indexBits)], registers: Self.registerCount)
+        return CardinalityEstimate.count(
+            histogram: histogram[...(65 - Self.indexBits)], registerCount: Self.registerCount)
     }
 
     @discardableResult

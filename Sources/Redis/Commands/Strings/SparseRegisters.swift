@@ -18,16 +18,16 @@ struct SparseRegisters {
     init(_ stored: ArraySlice<UInt8>) throws {
         var (remaining, index): (ArraySlice<UInt8>, Int) = (stored, 0)
         while let code = remaining.popFirst() {
-            var length: Int = Int(code & (code < 0x80 ? 0x3F : 0x03))
+            var lengthMinusOne: Int = Int(code & (code < 0x80 ? 0x3F : 0x03))
             if code >> 6 == 1 {
                 guard let low = remaining.popFirst() else { throw HyperLogLog.corruptionError }
-                length = length << 8 | Int(low)
+                lengthMinusOne = lengthMinusOne << 8 | Int(low)
             }
-            guard index + length < HyperLogLog.registerCount else { throw HyperLogLog.corruptionError }
+            guard index + lengthMinusOne < HyperLogLog.registerCount else { throw HyperLogLog.corruptionError }
             if code >= 0x80 {
-                for offset in 0...length { registers.append((UInt16(index + offset), (code >> 2 & 0x1F) + 1)) }
+                for offset in 0...lengthMinusOne { registers.append((UInt16(index + offset), (code >> 2 & 0x1F) + 1)) }
             }
-            index += length + 1
+            index += lengthMinusOne + 1
         }
         guard index == HyperLogLog.registerCount else { throw HyperLogLog.corruptionError }
     }
@@ -36,18 +36,18 @@ struct SparseRegisters {
     static func work(bytes: Int) -> Int { 8 * bytes }
 
     var encoded: Bytes {
-        var (output, next, previous): (Bytes, Int, UInt8) = ([], 0, 0)
+        var (output, nextIndex, previousValue): (Bytes, Int, UInt8) = ([], 0, 0)
         for register in registers {
-            let gap: Int = Int(register.index) - next
+            let gap: Int = Int(register.index) - nextIndex
             Self.append(zeros: gap, to: &output)
-            if gap == 0, register.value == previous, output[output.count - 1] & 0x03 < 3 {
+            if gap == 0, register.value == previousValue, output[output.count - 1] & 0x03 < 3 {
                 output[output.count - 1] += 1
             } else {
                 output.append(0x80 | (register.value - 1) << 2)
             }
-            (next, previous) = (Int(register.index) + 1, register.value)
+            (nextIndex, previousValue) = (Int(register.index) + 1, register.value)
         }
-        Self.append(zeros: HyperLogLog.registerCount - next, to: &output)
+        Self.append(zeros: HyperLogLog.registerCount - nextIndex, to: &output)
         return output
     }
 

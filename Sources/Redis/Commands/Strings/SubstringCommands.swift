@@ -20,7 +20,7 @@ enum SubstringCommands {
 
     private static func append(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
         var entry = try context.get(arguments[1], as: .string) ?? Entry(payload: [])
-        try context.keyspace.checkLength(entry.payload.count + arguments[2].count)
+        try context.keyspace.checkValueLength(entry.payload.count + arguments[2].count)
         entry.payload += arguments[2]
         try context.put(arguments[1], entry, event: "append")
         return .count(entry.payload.count)
@@ -39,7 +39,7 @@ enum SubstringCommands {
         var entry = try context.get(arguments[1], as: .string) ?? Entry(payload: [])
         guard !patch.isEmpty else { return .count(entry.payload.count) }
         let end = min(offset, .max - patch.count) + patch.count
-        try context.keyspace.checkLength(end)
+        try context.keyspace.checkValueLength(end)
         entry.payload.padWithZeros(to: end)
         entry.payload.replaceSubrange(offset..<end, with: patch)
         try context.put(arguments[1], entry, event: "setrange")

@@ -11,7 +11,7 @@ final class BlockedCommands {
         let completion: (Completion) -> Void
         let startedAt: UInt64
         /// When the command times out; `nil` until it has blocked.
-        var expiresAt: UInt64?
+        var timesOutAt: UInt64?
         var attempt: Submission?
         /// Whether a wake-up arrived during the current attempt.
         var hasPendingWakeUp = false
@@ -41,7 +41,7 @@ final class BlockedCommands {
     private var commands: [UInt64: BlockedCommand] = [:]
     private var chargedBytesByToken: [String: Int] = [:]
     private var lastID: UInt64 = 0
-    private var nextExpiryAt = UInt64.max
+    private var nextTimeoutAt = UInt64.max
     private var session: UInt64 = 0
 
     init(_ messageSender: MessageSender, submit: @escaping (Submission) -> Void) {
@@ -50,7 +50,7 @@ final class BlockedCommands {
     }
 
     /// The number of commands that have blocked, which excludes those whose first attempt is still in progress.
-    var count: Int { commands.values.count { $0.expiresAt != nil } }
+    var count: Int { commands.values.count { $0.timesOutAt != nil } }
 
     /// Starts a blocking command, and returns its ID for `cancel`.
     func add(_ request: Request, from client: ClientIdentity, completion: @escaping (Completion) -> Void) -> UInt64 {
@@ -69,7 +69,7 @@ final class BlockedCommands {
 
     /// Makes the command time out now.
     func interrupt(_ id: UInt64) {
-        commands[id]?.expiresAt = 0
+        commands[id]?.timesOutAt = 0
         if commands[id] != nil { wake(id) }
     }
 
@@ -94,11 +94,11 @@ final class BlockedCommands {
     }
 
     func advance(now: UInt64) {
-        if now >= nextExpiryAt {
-            retry { now >= $0.expiresAt ?? .max }
-            nextExpiryAt = commands.values.lazy.filter { $0.attempt == nil }.compactMap(\.expiresAt).min() ?? .max
+        if now >= nextTimeoutAt {
+            retry { now >= $0.timesOutAt ?? .max }
+            nextTimeoutAt = commands.values.lazy.filter { $0.attempt == nil }.compactMap(\.timesOutAt).min() ?? .max
         }
-        if nextExpiryAt != .max { messageSender.host.schedule(after: nextExpiryAt - min(now, nextExpiryAt)) }
+        if nextTimeoutAt != .max { messageSender.host.schedule(after: nextTimeoutAt - min(now, nextTimeoutAt)) }
     }
 
     @discardableResult
@@ -109,7 +109,7 @@ final class BlockedCommands {
     }
 
     /// Charges a read-only token's command to the token's quota. Returns `false` if it would exceed the quota.
-    private func charge(_ blocked: BlockedCommand) -> Bool {
+    private func chargeToQuota(_ blocked: BlockedCommand) -> Bool {
         guard !blocked.request.isWritePermitted else { return true }
         let (token, bytes) = (blocked.client.token, blocked.request.bytes)
         guard chargedBytesByToken[token, default: 0] + bytes <= Self.readOnlyQuotaBytes else { return false }
@@ -127,7 +127,7 @@ final class BlockedCommands {
     /// any read.
     private func startAttempt(_ blocked: BlockedCommand) {
         let now = messageSender.host.now
-        blocked.waiter.isFinalAttempt = now >= blocked.expiresAt ?? .max
+        blocked.waiter.isFinalAttempt = now >= blocked.timesOutAt ?? .max
         blocked.request.waiter = blocked.waiter
         blocked.hasPendingWakeUp = false
         let deadline = now + messageSender.settings.timeout
@@ -146,20 +146,20 @@ final class BlockedCommands {
         if case .responses(let responses) = completion,
             case .blocked(let session, let ticket, let timeout, let retryArguments)? = responses.first
         {
-            guard blocked.chargedBytes > 0 || charge(blocked) else {
+            guard blocked.chargedBytes > 0 || chargeToQuota(blocked) else {
                 cancel(blocked.waiter.id)
                 return blocked.completion(.responses([.reply(Self.quotaError.reply.encoded(as: .resp2))]))
             }
             if let retryArguments, let call = try? Request.Call(retryArguments) { blocked.request.body = .call(call) }
-            let expiresAt = blocked.expiresAt ?? (timeout == 0 ? .max : blocked.startedAt + min(timeout, 1 << 62))
-            (blocked.waiter.ticket, blocked.session, blocked.expiresAt) = (ticket, session, expiresAt)
-            nextExpiryAt = min(nextExpiryAt, expiresAt)
+            let timesOutAt = blocked.timesOutAt ?? (timeout == 0 ? .max : blocked.startedAt + min(timeout, 1 << 62))
+            (blocked.waiter.ticket, blocked.session, blocked.timesOutAt) = (ticket, session, timesOutAt)
+            nextTimeoutAt = min(nextTimeoutAt, timesOutAt)
             // Also retry if the command blocked in another session, because no wake-up would then arrive. Such a
             // response may come from a deduplication record that an earlier leader wrote.
             if blocked.hasPendingWakeUp || session != self.session { startAttempt(blocked) }
             return
         }
-        if completion == .failed(.unavailable), blocked.expiresAt != nil, !blocked.waiter.isFinalAttempt {
+        if completion == .failed(.unavailable), blocked.timesOutAt != nil, !blocked.waiter.isFinalAttempt {
             return startAttempt(blocked)
         }
         remove(blocked.waiter.id)

@@ -7,7 +7,7 @@ package final class DatabaseClient {
     package struct Settings: Sendable {
         package var database: String
         /// The listener's ID, which identifies its deduplication record. It must be random, and new for each process.
-        package var sender: UInt64
+        package var listenerID: UInt64
         /// The `host:port` at which clients reach the listener.
         package var address: String
         /// Milliseconds after which a request without a result fails.
@@ -20,11 +20,11 @@ package final class DatabaseClient {
         private let valueLimit: @Sendable () -> Int
 
         package init(
-            database: String, sender: UInt64, address: String, timeout: UInt64,
+            database: String, listenerID: UInt64, address: String, timeout: UInt64,
             maximumValueBytes: @autoclosure @escaping @Sendable () -> Int
         ) {
             self.database = database
-            self.sender = sender
+            self.listenerID = listenerID
             self.address = address
             self.timeout = timeout
             valueLimit = maximumValueBytes
@@ -59,6 +59,7 @@ package final class DatabaseClient {
     private let writeLane: Lane
     private let barrier: SubscriptionBarrier
     private let blockedCommands: BlockedCommands
+    /// The ID of this listener's current session at the executor, from the last successful poll.
     private var session: UInt64 = 0
     private var receivedEventCount: UInt64 = 0
     /// The number of events received in each recent session. A poll may reach a deposed leader again, which then
@@ -73,6 +74,7 @@ package final class DatabaseClient {
     private var unannouncedTopics: Set<Topic> = []
     /// The size of the topics in `unannouncedTopics`.
     private var unannouncedBytes: Int = 0
+    /// The size of the topics whose announcement is being retried.
     private var retriedBytes: Int = 0
     private var isStopped = false
 
@@ -89,7 +91,7 @@ package final class DatabaseClient {
     }
 
     /// The size of the subscription changes whose announcement has failed, and has not succeeded since.
-    package var backlogBytes: Int { unannouncedBytes + retriedBytes }
+    package var announcementBacklogBytes: Int { unannouncedBytes + retriedBytes }
     package var blockedCount: Int { blockedCommands.count }
     package var batchCount: UInt64 { readLane.batchCount + writeLane.batchCount }
     package var resendCount: UInt64 { writeLane.resendCount }
@@ -195,6 +197,7 @@ package final class DatabaseClient {
 
     // MARK: Events
 
+    /// Asks the executor for this listener's next events: published messages, and wake-ups of blocked commands.
     private func poll() {
         nextPollAt = nil
         let poll = Poll(
@@ -248,7 +251,7 @@ package final class DatabaseClient {
             case .wake(let waiter): blockedCommands.wake(waiter)
             // Drop messages on Sentinel channels. They come from a leader of an older release, which lets clients
             // publish to these channels.
-            case .message(let channel, _) where SentinelChannel.contains(channel): break
+            case .message(let channel, _) where SentinelChannel.isReserved(channel): break
             case .message(let channel, let message): subscriptions.deliver(message, channel: channel)
             }
         }

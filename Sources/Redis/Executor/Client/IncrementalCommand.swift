@@ -8,6 +8,7 @@ final class IncrementalCommand {
     private let enqueue: Enqueue
     private let completion: (Completion) -> Void
     private var currentStep: Submission?
+    /// The sum of the steps' counts: the reply of DBSIZE, or the number of elements in the reply of KEYS.
     private var count = 0
     private var encodedElements = Bytes()
 
@@ -28,8 +29,8 @@ final class IncrementalCommand {
         }
         self.count += count
         encodedElements += part ?? []
-        guard encodedElements.count <= CommandLimits.replyBytes else {
-            let error = CommandError("the reply exceeds \(CommandLimits.replyBytes) bytes; use SCAN")
+        guard encodedElements.count <= CommandLimits.maximumReplyBytes else {
+            let error = CommandError("the reply exceeds \(CommandLimits.maximumReplyBytes) bytes; use SCAN")
             return completion(.responses([.reply(error.reply.encoded(as: request.protocolVersion))]))
         }
         request.resumePosition = next

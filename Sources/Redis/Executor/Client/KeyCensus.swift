@@ -28,9 +28,11 @@ package final class KeyCensus {
 
     private let messageSender: MessageSender
     private let enqueue: Enqueue
-    private var lastCounts: [KeyCount]?
+    private var lastCounts: [KeyStatistics]?
     private var lastCost: Int = 0
-    private var countInProgress: (counts: [KeyCount], cost: Int, position: Bytes, isOutdated: Bool)?
+    /// The results and cost so far, and where the next step begins. `isOutdated` means that `invalidate` was called
+    /// after counting began, so the result must not be cached.
+    private var countInProgress: (counts: [KeyStatistics], cost: Int, position: Bytes, isOutdated: Bool)?
     private var isStepRunning: Bool = false
     /// When the steps so far would have finished at the rate `costPerMillisecond`.
     private var virtualFinishTime: UInt64 = 0
@@ -44,7 +46,7 @@ package final class KeyCensus {
 
     /// The number of keys in each numbered database (see SELECT), as of the last time that counting finished. Before it
     /// has ever finished, these are the keys counted so far.
-    package var counts: [KeyCount] { lastCounts ?? countInProgress?.counts ?? [] }
+    package var counts: [KeyStatistics] { lastCounts ?? countInProgress?.counts ?? [] }
 
     /// Starts a count, unless one is in progress or the last result is still cached.
     /// - Parameter completion: called when the count has finished, or earlier if the count may take long.
@@ -52,7 +54,8 @@ package final class KeyCensus {
         let now: UInt64 = messageSender.host.now
         if countInProgress == nil, now >= cachedUntil, messageSender.host.clusterLevel >= ClusterLevel.keyCensus {
             countInProgress = (
-                Array(repeating: KeyCount(), count: CommandLimits.databaseCount), 0, CensusStep.startPosition, false
+                Array(repeating: KeyStatistics(), count: CommandLimits.databaseCount), 0, CensusStep.startPosition,
+                false
             )
         }
         guard let countInProgress else { return completion() }

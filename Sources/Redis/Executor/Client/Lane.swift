@@ -16,7 +16,7 @@ final class Lane {
         /// expires.
         var timeoutCount: UInt64 = 0
         /// Whether an attempt has been sent and awaits its reply.
-        var isOutstanding = false
+        var isAwaitingReply = false
         /// Whether an attempt has ended with an unknown outcome.
         var mayBeApplied = false
     }
@@ -27,7 +27,7 @@ final class Lane {
         var startedAt: UInt64 = 0
         var hasPinged = false
         /// Whether the leader has responded to a ping, but not to the batch.
-        var isStuck = false
+        var isLeaderStuck = false
         var hasLostLeader = false
         /// When the batch should have reached the leader at the slowest expected transfer rate. Before this time, the
         /// batch's size may explain the lack of a response.
@@ -90,9 +90,9 @@ final class Lane {
         }
         if now >= pausedUntil {
             if inFlightBatch == nil { inFlightBatch = makeBatch() }
-            if inFlightBatch?.isOutstanding == false { send() }
+            if inFlightBatch?.isAwaitingReply == false { send() }
         }
-        if inFlightBatch?.isOutstanding == true, !attempt.hasPinged, now >= attempt.startedAt + Self.pingDelay {
+        if inFlightBatch?.isAwaitingReply == true, !attempt.hasPinged, now >= attempt.startedAt + Self.pingDelay {
             ping()
         }
         messageSender.host.schedule(after: Self.retryDelay)
@@ -104,7 +104,7 @@ final class Lane {
             progress.probeIfNeeded(oldest.deadline, now: now)
         }
         let transferEndsAt: UInt64 =
-            inFlightBatch?.isOutstanding == true && timeoutPolicy.waitsForTransfer ? attempt.transferEndsAt : 0
+            inFlightBatch?.isAwaitingReply == true && timeoutPolicy.extendsForLargeMessages ? attempt.transferEndsAt : 0
         let overdue = queue.takeOverdue { [timeoutPolicy, progress] in
             now + timeoutPolicy.deadlineMargin
                 >= progress.extendedDeadline(timeoutPolicy.deadline(of: $0, now: now), transferEndsAt: transferEndsAt)
@@ -116,7 +116,7 @@ final class Lane {
             submission.finish(.failed(isForWrites ? .uncertain : .unavailable))
         }
         guard !current.submissions.contains(where: \.isAwaitingResult) else { return }
-        if !current.isOutstanding {
+        if !current.isAwaitingReply {
             hasAbandonedBatch = isForWrites
             inFlightBatch = nil
         } else if !isForWrites, !current.submissions.isEmpty, now >= attempt.startedAt + Self.cancelDelay {
@@ -142,9 +142,9 @@ final class Lane {
 
     private func send() {
         guard var current = inFlightBatch else { return }
-        current.isOutstanding = true
+        current.isAwaitingReply = true
         inFlightBatch = current
-        let requests = current.submissions.flatMap { $0.requests(atLevel: messageSender.host.clusterLevel) }
+        let requests = current.submissions.flatMap { $0.requestsToSend(atLevel: messageSender.host.clusterLevel) }
         let batch = Batch(
             mode: current.mode, number: current.number, sentAt: current.sentAt,
             maximumValueBytes: messageSender.settings.maximumValueBytes,
@@ -167,7 +167,7 @@ final class Lane {
         attempt.hasPinged = true
         guard inFlightBatch?.submissions.allSatisfy(\.isSmallAndSimple) == false else { return }
         messageSender.host.call([], timeout: Self.attemptTimeout) { [self, id = attempt.id] in
-            if id == attempt.id, $0 == .rejected(.failed) { attempt.isStuck = true }
+            if id == attempt.id, $0 == .rejected(.failed) { attempt.isLeaderStuck = true }
         }
     }
 
@@ -182,7 +182,7 @@ final class Lane {
             if current.mode.alwaysWritesDeduplicationRecord { hasAbandonedBatch = false }
             deliver(responses[...], to: current.submissions)
         case .unknown:
-            if attempt.hasLostLeader { recordLeaderLoss(current.submissions) }
+            if attempt.hasLostLeader { countLeaderLoss(current.submissions) }
             resendAfterUnknownOutcome(current)
         case .rejected(.full) where current.mayBeApplied:
             // The leader runs each resent batch before rejecting it, which the probes of `LeaderProgress` mistake for
@@ -209,8 +209,8 @@ final class Lane {
     ///
     /// A suspected write stays in its batch as an empty placeholder. The resent batch then returns the write's response
     /// if the write was applied, and otherwise ensures that it never will be.
-    private func recordLeaderLoss(_ submissions: [Submission]) {
-        let wasCommitting: Bool = progress.committingAt.map { $0 > attempt.startedAt } ?? false
+    private func countLeaderLoss(_ submissions: [Submission]) {
+        let wasCommitting: Bool = progress.lastSeenCommittingAt.map { $0 > attempt.startedAt } ?? false
         for submission in submissions {
             // From the cluster level `memoryLimitedResends` on, the next leader limits the memory of a resent request.
             // At those levels, if a submission has only simple commands, attribute the delay to its size instead of
@@ -218,8 +218,10 @@ final class Lane {
             let isDelayExplainedBySize: Bool =
                 messageSender.host.clusterLevel >= ClusterLevel.memoryLimitedResends && submission.hasOnlySimpleCommands
             submission.recordLostLeader(
-                wasStuck: attempt.isStuck && !isDelayExplainedBySize, wasCommitting: wasCommitting)
-            if submission.isSuspected, !isForWrites { submission.finish(.failed(.suspectedOfLeaderFailure)) }
+                wasStuck: attempt.isLeaderStuck && !isDelayExplainedBySize, wasCommitting: wasCommitting)
+            if submission.isSuspectedOfLeaderFailure, !isForWrites {
+                submission.finish(.failed(.suspectedOfLeaderFailure))
+            }
         }
     }
 
@@ -231,7 +233,7 @@ final class Lane {
     private func resendAfterUnknownOutcome(_ current: InFlightBatch, after backoff: UInt64 = retryDelay) {
         guard current.mode != .deletes else { return abandon(current) }
         var next = current
-        (next.isOutstanding, next.mayBeApplied) = (false, true)
+        (next.isAwaitingReply, next.mayBeApplied) = (false, true)
         if isForWrites { next.mode = .resent }
         inFlightBatch = next
         resendCount += 1
@@ -246,7 +248,7 @@ final class Lane {
             remaining = remaining.dropFirst(submissions[respondedCount].requests.count)
             respondedCount += 1
         }
-        queue.requeue(submissions[respondedCount...].filter { !$0.isSuspected })
+        queue.requeue(submissions[respondedCount...].filter { !$0.isSuspectedOfLeaderFailure })
         // If the executor ran only part of the batch, the last request that ran is the one that made the group commit
         // reach its limit.
         let wasSlow = messageSender.host.now >= attempt.startedAt + Self.slowBatchMilliseconds
@@ -254,13 +256,14 @@ final class Lane {
             queue.recordHeavyClient(submissions[respondedCount - 1].client, wasSlow: wasSlow)
         }
         if isForWrites {
-            queue.recordWriteBatch(submissions: respondedCount, responses: responses.count, now: messageSender.host.now)
+            queue.recordWriteBatch(
+                submissionCount: respondedCount, responseCount: responses.count, now: messageSender.host.now)
         }
         for (submission, result) in zip(submissions, results) {
-            let isPlaceholderResponse = submission.isSuspected && result.first == .reply([])
+            let isPlaceholderResponse = submission.isSuspectedOfLeaderFailure && result.first == .reply([])
             submission.finish(isPlaceholderResponse ? .failed(.suspectedOfLeaderFailure) : .responses(result))
         }
-        for submission in submissions[respondedCount...] where submission.isSuspected {
+        for submission in submissions[respondedCount...] where submission.isSuspectedOfLeaderFailure {
             submission.finish(.failed(.suspectedOfLeaderFailure))
         }
     }

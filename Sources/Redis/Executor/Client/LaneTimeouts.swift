@@ -19,7 +19,7 @@ struct LaneTimeouts {
 
     /// Whether deadlines are extended while a large message is in transit. That applies only if the last attempt got a
     /// response, because otherwise the message's size does not explain the delay.
-    var waitsForTransfer: Bool { failingSince == nil }
+    var extendsForLargeMessages: Bool { failingSince == nil }
 
     mutating func recordReply(_ reply: ApplicationReply, elapsed: UInt64, now: UInt64) {
         let isOverloaded = isForWrites && reply == .rejected(.overloaded)

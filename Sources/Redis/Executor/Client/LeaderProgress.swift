@@ -8,7 +8,7 @@ final class LeaderProgress {
     private static let maximumExtension: UInt64 = 1_800_000
 
     /// When the executor last reported that it was committing a `WriteSet`, which takes several transactions.
-    private(set) var committingAt: UInt64?
+    private(set) var lastSeenCommittingAt: UInt64?
     private let messageSender: MessageSender
     private var extendedUntil: UInt64 = 0
     /// When the next probe may be sent; `nil` while a probe is outstanding.
@@ -38,7 +38,7 @@ final class LeaderProgress {
             else { return }
             // Twice the timeout leaves one full timeout for the reply, or for a failover.
             extendedUntil = now + 2 * timeout
-            if activity == .committingWriteSet { committingAt = now }
+            if activity == .committingWriteSet { lastSeenCommittingAt = now }
         }
     }
 }

@@ -27,11 +27,11 @@ final class MessageSender {
         lastUploadID += 1
         let first: MessagePart = MessagePart(
             uploadID: lastUploadID, isReadBatch: batch.mode == .reads, index: 0, isLast: false, bytes: [])
-        send(message[...], from: first, timeout: timeout, completion: completion)
+        sendParts(message[...], startingWith: first, timeout: timeout, completion: completion)
     }
 
-    private func send(
-        _ remaining: ArraySlice<UInt8>, from next: MessagePart, timeout: UInt64,
+    private func sendParts(
+        _ remaining: ArraySlice<UInt8>, startingWith next: MessagePart, timeout: UInt64,
         completion: @escaping (ApplicationReply) -> Void
     ) {
         var part: MessagePart = next
@@ -44,12 +44,15 @@ final class MessageSender {
             guard case .response = reply else { return completion(reply == .unknown ? .rejected(.timeout) : reply) }
             partAcceptedAt = host.now
             part.index += 1
-            send(remaining.dropFirst(part.bytes.count), from: part, timeout: timeout, completion: completion)
+            sendParts(
+                remaining.dropFirst(part.bytes.count), startingWith: part, timeout: timeout, completion: completion)
         }
     }
 
     private func encode(_ body: ListenerMessage.Body, cancelling waiters: [UInt64]) -> Bytes {
-        ListenerMessage(database: settings.database, sender: settings.sender, cancelledWaiters: waiters, body: body)
-            .encoded
+        ListenerMessage(
+            database: settings.database, listenerID: settings.listenerID, cancelledWaiters: waiters, body: body
+        )
+        .encoded
     }
 }

@@ -35,11 +35,12 @@ final class Submission {
     let client: ClientIdentity
     /// When the submission fails if it is still unfinished and is known to have had no effect.
     let deadline: UInt64
+    /// When the submission fails even if it may have taken effect.
     let finalDeadline: UInt64
     /// Whether the submission has been part of a batch, so that it may have taken effect.
     var isSent: Bool = false
     /// Whether the submission may have caused a leader to fail. If so, it must not run again.
-    private(set) var isSuspected = false
+    private(set) var isSuspectedOfLeaderFailure = false
     private var lostLeaderCount = 0
     private var hasIgnoredLeaderLoss: Bool = false
     private var completion: ((Completion) -> Void)?
@@ -78,8 +79,10 @@ final class Submission {
 
     /// The requests to send in the next attempt. The requests of a finished, cancelled or suspected submission are
     /// replaced with empty placeholders.
-    func requests(atLevel level: @autoclosure () -> Int) -> [Request] {
-        guard isAwaitingResult, !isSuspected else { return requests.map { _ in Request(.responded([])) } }
+    func requestsToSend(atLevel level: @autoclosure () -> Int) -> [Request] {
+        guard isAwaitingResult, !isSuspectedOfLeaderFailure else {
+            return requests.map { _ in Request(.responded([])) }
+        }
         guard lostLeaderCount > 0, level() >= ClusterLevel.memoryLimitedResends else { return requests }
         var marked = requests
         for index in marked.indices { marked[index].wasInFlightAtLeaderFailure = true }
@@ -104,6 +107,7 @@ final class Submission {
     func recordLostLeader(wasStuck: Bool, wasCommitting: Bool) {
         if wasCommitting, !exchange(&hasIgnoredLeaderLoss, with: true) { return }
         lostLeaderCount += 1
-        isSuspected = isSuspected || lostLeaderCount >= (isSmallAndSimple ? 3 : wasStuck && !wasCommitting ? 1 : 2)
+        isSuspectedOfLeaderFailure =
+            isSuspectedOfLeaderFailure || lostLeaderCount >= (isSmallAndSimple ? 3 : wasStuck && !wasCommitting ? 1 : 2)
     }
 }

@@ -34,8 +34,8 @@ struct SubmissionQueue {
 
     /// Records a completed batch of writes. If its size is in `lingerBatchSizes`, the next batch waits briefly for
     /// those clients to send again.
-    mutating func recordWriteBatch(submissions count: Int, responses: Int, now: UInt64) {
-        guard Self.lingerBatchSizes.contains(count), responses <= Self.lingerBatchSizes.upperBound else { return }
+    mutating func recordWriteBatch(submissionCount count: Int, responseCount: Int, now: UInt64) {
+        guard Self.lingerBatchSizes.contains(count), responseCount <= Self.lingerBatchSizes.upperBound else { return }
         linger = ((submissions.count + count) * 7 / 8, now + Self.lingerMilliseconds)
     }
 

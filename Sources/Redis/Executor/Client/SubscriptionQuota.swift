@@ -32,9 +32,9 @@ package final class SubscriptionQuota {
     package func check(_ topics: some Sequence<Topic>) throws(CommandError) {
         var (projected, seen): (Limits, Set<Topic>) = (usage, [])
         for topic in topics where seen.insert(topic).inserted {
-            let limit = topic.isPattern ? CommandLimits.patternBytes : CommandLimits.channelBytes
+            let limit = topic.isPattern ? CommandLimits.maximumPatternBytes : CommandLimits.maximumChannelBytes
             guard topic.name.count <= limit else { throw CommandError("the name is longer than \(limit) bytes") }
-            projected.adjust(topic, 1, isDistinct: subscriberCounts[topic] == nil)
+            projected.adjust(topic, 1, isOnlySubscriber: subscriberCounts[topic] == nil)
             guard projected.topics <= limits.topics, projected.patterns <= limits.patterns else {
                 throw CommandError(
                     "a listener supports at most \(limits.topics) channels and \(limits.patterns) patterns, counted separately for each read-only token"
@@ -53,13 +53,13 @@ package final class SubscriptionQuota {
     }
 
     package func add(_ topic: Topic) {
-        usage.adjust(topic, 1, isDistinct: subscriberCounts[topic] == nil)
+        usage.adjust(topic, 1, isOnlySubscriber: subscriberCounts[topic] == nil)
         subscriberCounts[topic, default: 0] += 1
     }
 
     package func remove(_ topic: Topic) {
         guard let count = subscriberCounts[topic] else { return }
-        usage.adjust(topic, -1, isDistinct: count == 1)
+        usage.adjust(topic, -1, isOnlySubscriber: count == 1)
         subscriberCounts[topic] = count == 1 ? nil : count - 1
     }
 }
@@ -70,10 +70,11 @@ extension Topic {
 }
 
 extension SubscriptionQuota.Limits {
-    /// Adds `change` to the usage. `isDistinct` means that the topic gains its first subscriber or loses its last.
-    fileprivate mutating func adjust(_ topic: Topic, _ change: Int, isDistinct: Bool) {
+    /// Adds `change` to the usage. `isOnlySubscriber` means that the topic gains its first subscriber or loses its
+    /// last.
+    fileprivate mutating func adjust(_ topic: Topic, _ change: Int, isOnlySubscriber: Bool) {
         if topic.isPattern { patternSubscriptions += change }
-        guard isDistinct else { return }
+        guard isOnlySubscriber else { return }
         topics += change
         guard topic.isPattern else { return }
         patterns += change

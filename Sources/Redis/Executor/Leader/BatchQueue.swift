@@ -12,7 +12,7 @@ struct PendingBatch {
     }
 
     /// The ID of the listener that sent the batch.
-    let sender: UInt64
+    let listenerID: UInt64
     let batch: Batch
     let reply: Reply
     var conflicts = Conflicts()
@@ -29,8 +29,8 @@ struct PendingBatch {
     /// Whether only plain deletes may run, so that the batch's pops and trims get the full-disk error too.
     var allowsOnlyPlainDeletes: Bool { batch.mode == .deletes && fullDiskRejections > 0 }
 
-    init(sender: UInt64, batch: Batch, reply: Reply) {
-        self.sender = sender
+    init(listenerID: UInt64, batch: Batch, reply: Reply) {
+        self.listenerID = listenerID
         self.batch = batch
         self.reply = reply
     }
@@ -48,7 +48,7 @@ struct PendingBatch {
 
     /// Whether both batches come from the same lane of the same listener. A listener has one lane for reads and one for
     /// writes, and waits for at most one batch in each.
-    func sharesLane(with other: PendingBatch) -> Bool { sender == other.sender && isRead == other.isRead }
+    func sharesLane(with other: PendingBatch) -> Bool { listenerID == other.listenerID && isRead == other.isRead }
 
     /// If `resent` is another attempt of this read batch, redirects this attempt's result to it, and returns true.
     func mergeResend(_ resent: PendingBatch) -> Bool {

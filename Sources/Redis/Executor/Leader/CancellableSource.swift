@@ -36,7 +36,7 @@ final class CancellableSource: RecordSource {
         return try source.read(keys)
     }
 
-    func scan(prefix: Bytes, after: Key?, limit: Int) throws -> (keys: [Key], reach: Key?) {
+    func scan(prefix: Bytes, after: Key?, limit: Int) throws -> (keys: [Key], resumeAfter: Key?) {
         let page = try source.scan(prefix: prefix, after: after, limit: limit)
         try checkDeadline()
         return page

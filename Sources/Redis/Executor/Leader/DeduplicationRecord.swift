@@ -9,16 +9,16 @@ struct DeduplicationRecord {
     private static let headerBytes = 64
 
     private let keyspace: Keyspace
-    private let sender: UInt64
+    private let listenerID: UInt64
     /// The number of the recorded batch; 0 if there is no record.
     private(set) var batchNumber: UInt64 = 0
     private var partCount = 0
 
-    /// Reads the record of the listener with the ID `sender`.
+    /// Reads the record of the listener with the ID `listenerID`.
     /// - Throws: `MalformedBytes`, or a read error.
-    init(of sender: UInt64, in keyspace: Keyspace) throws {
+    init(of listenerID: UInt64, in keyspace: Keyspace) throws {
         self.keyspace = keyspace
-        self.sender = sender
+        self.listenerID = listenerID
         guard let first = try read(part: 0) else { return }
         batchNumber = first.number
         partCount = first.parts
@@ -48,16 +48,20 @@ struct DeduplicationRecord {
             bytes.appendVarint(batch.number)
             bytes.appendCount(count)
             bytes += responses[(index * partBytes)...].prefix(partBytes)
-            let key = keyspace.layout.deduplicationKey(sender: sender, part: index)
+            let key = keyspace.layout.deduplicationKey(listenerID: listenerID, part: index)
             try keyspace.records.put(key, RecordSet.Value(bytes, expiresAt: expiresAt))
         }
         for index in stride(from: count, to: min(partCount, 4_096), by: 1) {
-            try keyspace.records.put(keyspace.layout.deduplicationKey(sender: sender, part: index), nil)
+            try keyspace.records.put(keyspace.layout.deduplicationKey(listenerID: listenerID, part: index), nil)
         }
     }
 
+    /// Reads one part of the record. Returns the batch's `number`, the total number of `parts`, and a reader of the
+    /// responses in this part.
     private func read(part: Int) throws -> (number: UInt64, parts: Int, reader: ByteReader)? {
-        guard let stored = try keyspace.records.get(keyspace.layout.deduplicationKey(sender: sender, part: part)) else {
+        guard
+            let stored = try keyspace.records.get(keyspace.layout.deduplicationKey(listenerID: listenerID, part: part))
+        else {
             return nil
         }
         var reader = try Envelope.open(stored.bytes, as: .deduplication)

@@ -9,14 +9,14 @@ final class Environment: CommandEnvironment {
     var waitList = WaitList()
     /// Whether the running command must leave a key's elements to the clients that are already blocked on that key.
     var yieldsToWaiters = true
-    private let makeEngine: () -> (any ScriptEngine)?
-    private(set) lazy var scriptEngine: (any ScriptEngine)? = makeEngine()
+    private let makeScriptEngine: () -> (any ScriptEngine)?
+    private(set) lazy var scriptEngine: (any ScriptEngine)? = makeScriptEngine()
 
-    init(seed: UInt64, now: UInt64, makeEngine: @escaping () -> (any ScriptEngine)?) {
+    init(seed: UInt64, now: UInt64, makeScriptEngine: @escaping () -> (any ScriptEngine)?) {
         var random = SplitMix64(seed: seed)
         cursors = CursorTable(seed: random.next())
         listeners = Listeners(seed: random.next(), now: now)
-        self.makeEngine = makeEngine
+        self.makeScriptEngine = makeScriptEngine
     }
 
     func waiterCount(for key: Bytes, in database: Int, type: ValueType, group: Bytes?, before ticket: UInt64?) -> Int {
@@ -25,6 +25,8 @@ final class Environment: CommandEnvironment {
         return waitList.waiterCount(for: target, before: ticket)
     }
 
+    /// Returns how many of the clients that are blocked on a stream should retry; `Int.max` for all of them. For a
+    /// consumer group, it also records the stream's expiry time in `waitList`.
     func wakeCount(ofStream target: WaitList.Target, in keyspace: Keyspace) throws -> Int {
         guard let group = target.group else { return .max }
         keyspace.records.beginNextRequest()
@@ -34,6 +36,6 @@ final class Environment: CommandEnvironment {
         return count
     }
 
-    var subscriberCountsByPattern: [Bytes: Int] { listeners.patterns }
+    var subscriberCountsByPattern: [Bytes: Int] { listeners.subscriberCountsByPattern }
     var subscriberCountsByListener: [[Topic: Int]] { listeners.subscriptions }
 }

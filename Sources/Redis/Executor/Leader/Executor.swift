@@ -24,19 +24,19 @@ final class Executor {
     private let host: any ApplicationHost
     private let layout: KeyLayout
     private let limits: CommandLimits
-    private let largeLimits: LargeCommitLimits
+    private let largeCommitLimits: LargeCommitLimits
     private let environment: Environment
     /// Commits write sets: the writes of a group commit that is too large for one transaction.
-    private let writeSets: WriteSetDriver
+    private let writeSetDriver: WriteSetDriver
     private let notifier: Notifier
     private let jobs: JobRunner
     private let replica: LeaderReplica
     private let maintenance: Maintenance
     private var queue = BatchQueue()
     private var runningGroup: GroupCommit? {
-        didSet { if oldValue?.isRetry == true { host.resumeExpiry(of: layout.prefix) } }
+        didSet { if oldValue?.isConflictRetry == true { host.resumeExpiry(of: layout.prefix) } }
     }
-    /// Whether the running group commit is divided into several transactions, which `writeSets` is committing.
+    /// Whether the running group commit is divided into several transactions, which `writeSetDriver` is committing.
     private var isInLargeCommit: Bool = false
     /// The activity to report to a listener's progress probe, and until when to report it.
     private var activity: (kind: Activity, until: UInt64) = (.ordinary, 0)
@@ -59,12 +59,14 @@ final class Executor {
         self.layout = layout
         limits = settings.limits
         jobs = JobRunner(host: host)
-        environment = Environment(seed: random.next(), now: host.now, makeEngine: settings.makeEngine)
-        largeLimits = settings.largeCommits
-        writeSets = WriteSetDriver(layout: layout)
+        environment = Environment(seed: random.next(), now: host.now, makeScriptEngine: settings.makeScriptEngine)
+        largeCommitLimits = settings.largeCommits
+        writeSetDriver = WriteSetDriver(layout: layout)
         notifier = Notifier(layout: layout, listeners: environment.listeners, now: host.now)
-        replica = LeaderReplica(host: host, layout: layout, limits: limits, writeSets: writeSets, random: random)
-        maintenance = Maintenance(host: host, layout: layout, replica: replica, jobs: jobs, writeSets: writeSets)
+        replica = LeaderReplica(
+            host: host, layout: layout, limits: limits, writeSetDriver: writeSetDriver, random: random)
+        maintenance = Maintenance(
+            host: host, layout: layout, replica: replica, jobs: jobs, writeSetDriver: writeSetDriver)
         writesExpectedUntil = host.now + Self.writeIdleTimeout
         gracePeriodEndsAt = host.now + Self.listenerGracePeriod
     }
@@ -72,18 +74,19 @@ final class Executor {
     func receive(_ message: ListenerMessage, isLocal: Bool, reply: @escaping (ApplicationReply) -> Void) {
         if jobs.isStopped { return reply(.rejected(.notLeader(leader: nil))) }
         if !message.cancelledWaiters.isEmpty {
-            let waiters = message.cancelledWaiters.map { WaitList.ID(sender: message.sender, number: $0) }
+            let waiters = message.cancelledWaiters.map { WaitList.ID(listenerID: message.listenerID, number: $0) }
             jobs.whenWorkerIsIdle { [self] in cancel(waiters) }
         }
         switch message.body {
         case .poll(let poll):
-            let reply: (ApplicationReply) -> Void = polls.track(reply, of: message.sender, now: host.now)
+            let reply: (ApplicationReply) -> Void = polls.track(reply, of: message.listenerID, now: host.now)
             jobs.whenWorkerIsIdle { [self] in
                 guard !jobs.isStopped else { return reply(.rejected(.notLeader(leader: nil))) }
-                environment.listeners.receive(poll, from: message.sender, isLocal: isLocal, now: host.now, reply: reply)
+                environment.listeners.receive(
+                    poll, from: message.listenerID, isLocal: isLocal, now: host.now, reply: reply)
             }
         case .batch(let batch):
-            add(PendingBatch(sender: message.sender, batch: batch, reply: PendingBatch.Reply(reply)))
+            add(PendingBatch(listenerID: message.listenerID, batch: batch, reply: PendingBatch.Reply(reply)))
         case .probe:
             reply(.response([(host.now < activity.until ? activity.kind : .ordinary).rawValue]))
         case .part:
@@ -148,14 +151,15 @@ final class Executor {
 
     /// Whether the notifier knows of every write that this executor has begun.
     private var isQuiescent: Bool {
-        jobs.state == .idle && runningGroup == nil && !writeSets.blocksCommands && writeSets.pendingWrites == nil
+        jobs.state == .idle && runningGroup == nil && !writeSetDriver.blocksCommands
+            && writeSetDriver.pendingWrites == nil
     }
 
     private func startJobs() {
         while jobs.state == .idle, !jobs.isStopped, host.now >= pausedUntil {
-            if writeSets.isDue(now: host.now) {
+            if writeSetDriver.isDue(now: host.now) {
                 advanceWriteSet()
-            } else if writeSets.blocksCommands {
+            } else if writeSetDriver.blocksCommands {
                 return
             } else if !maintenance.startDueJob(onRestore: recordRestore) {
                 let batches = queue.take(now: host.now)
@@ -167,9 +171,9 @@ final class Executor {
 
     private func tick() {
         nextTickAt = host.now + Self.tickInterval
-        let senders = environment.listeners.expire(now: host.now)
-        cancel(environment.waitList.abandonedWaiters(by: senders, now: host.now))
-        wake(environment.waitList.expiredTargets(wall: host.wallMilliseconds).map { ($0, .max) })
+        let endedListenerIDs = environment.listeners.expire(now: host.now)
+        cancel(environment.waitList.abandonedWaiters(by: endedListenerIDs, now: host.now))
+        wake(environment.waitList.expiredTargets(wallTime: host.wallMilliseconds).map { ($0, .max) })
         replica.tick()
     }
 
@@ -192,35 +196,35 @@ final class Executor {
 
     private func begin(_ batches: [PendingBatch]) {
         let view = replica.makeView()
-        let (keyspace, source, pendingWritesView) = (view.keyspace, view.source, view.pending)
+        let (keyspace, source, pendingWritesView) = (view.keyspace, view.source, view.pendingWritesView)
         let group = GroupCommit(batches, keyspace: keyspace, source: source, environment: environment, now: host.now)
         group.limitsReadOnlyTokens = host.now < writesExpectedUntil
         group.inherit(exchange(&uncheckedTargets, with: []))
         runningGroup = group
-        if group.isRetry { host.suspendExpiry(of: layout.prefix) }
-        let isSlow = host.areReadsSlow
+        if group.isConflictRetry { host.suspendExpiry(of: layout.prefix) }
+        let areReadsSlow = host.areReadsSlow
         let allowsLargeCommit: Bool =
             host.clusterLevel >= ClusterLevel.largeCommits && !keyspace.isFullDiskMode && pendingWritesView == nil
-        if allowsLargeCommit { keyspace.records.limits = largeLimits.raising(limits) }
-        let work: () throws -> Transaction? = { [writeSets, limits, largeLimits] in
+        if allowsLargeCommit { keyspace.records.limits = largeCommitLimits.raising(limits) }
+        let work: () throws -> Transaction? = { [writeSetDriver, limits, largeCommitLimits] in
             // Ignore errors here: a record that cannot be prefetched fails the command that needs it.
-            if isSlow { try? group.prefetch() }
-            if let markerVersion = try keyspace.loadRoot(), markerVersion != writeSets.corruptRootVersion {
-                throw LeaderSource.Interruption.needsWriteSet
+            if areReadsSlow { try? group.prefetch() }
+            if let markerVersion = try keyspace.loadRoot(), markerVersion != writeSetDriver.corruptRootVersion {
+                throw LeaderSource.Interruption.hasUnfinishedWriteSet
             }
             try group.run()
-            guard allowsLargeCommit, largeLimits.requiresLargeCommit(keyspace.records, beyond: limits) else {
+            guard allowsLargeCommit, largeCommitLimits.requiresLargeCommit(keyspace.records, beyond: limits) else {
                 return try Transaction(keyspace, over: pendingWritesView)
             }
-            group.largeCommit = try LargeCommit(keyspace, limits: largeLimits)
+            group.largeCommit = try LargeCommit(keyspace, limits: largeCommitLimits)
             return nil
         }
         let isLong: Bool =
             exchange(&needsWorker, with: false)
             || batches.contains { $0.batch.requests.contains(where: \.isLongRunning) }
-        guard isLong || isSlow else { return submit(group, Result(catching: work)) }
+        guard isLong || areReadsSlow else { return submit(group, Result(catching: work)) }
         activity = (.runningLongRequest, host.now + Self.workerTimeout)
-        if !isSlow { try? group.prefetch() }
+        if !areReadsSlow { try? group.prefetch() }
         jobs.offload(source, work) { [self] in submit(group, $0) }
     }
 
@@ -229,7 +233,7 @@ final class Executor {
         if let commit = group.largeCommit.take() { return beginLargeCommit(group, commit) }
         switch result {
         case .success(var transaction?):
-            transaction.isRemoval = group.hasRemovals
+            transaction.putsOnlyRemoveData = group.hasRemovals
             if group.hasLargeTransaction { activity = (.runningLongRequest, host.now + WriteSetDriver.progressTimeout) }
             jobs.submit(transaction) { [self] outcome in
                 (runningGroup, activity.until) = (nil, 0)
@@ -239,8 +243,8 @@ final class Executor {
         case .failure(let interruption as LeaderSource.Interruption):
             switch interruption {
             case .needsWorker: needsWorker = true
-            case .needsBarrier: pausedUntil = host.now + 5
-            case .needsWriteSet: writeSets.scheduleRootRead(now: host.now)
+            case .needsCompleteReplica: pausedUntil = host.now + 5
+            case .hasUnfinishedWriteSet: writeSetDriver.scheduleRootRead(now: host.now)
             }
             queue.requeue(group.batches)
             uncheckedTargets = group.changedTargets
@@ -275,10 +279,10 @@ final class Executor {
         // wake other waiters. After a full-disk rejection, skip the queues in which a waiter has blocked again: the
         // disk would reject each of that waiter's attempts, so waking it would loop forever.
         wake((outcome == .rejected(.full) ? group.vacatedTargets : group.changedTargets).map { ($0, 1) })
-        for (var pending, requests) in zip(startedBatches, group.requestCounts) {
+        for (var pending, requestCount) in zip(startedBatches, group.requestCounts) {
             switch outcome {
             case .transacted where !pending.conflicts.isUnresolvable:
-                pending.conflicts.recordConflict(requestCount: requests, milliseconds: group.elapsedMilliseconds)
+                pending.conflicts.recordConflict(requestCount: requestCount, milliseconds: group.elapsedMilliseconds)
                 pending.isPostponed = false
                 queue.requeue([pending], afterConflict: true)
             case .transacted: pending.reply(.rejected(.overloaded))
@@ -318,20 +322,20 @@ final class Executor {
             runningGroup = nil
             return finish(group, .rejected(.electing), isWrite: false)
         }
-        if group.isRetry { host.resumeExpiry(of: layout.prefix) }
+        if group.isConflictRetry { host.resumeExpiry(of: layout.prefix) }
         isInLargeCommit = true
-        writeSets.begin(commit, now: host.now)
+        writeSetDriver.begin(commit, now: host.now)
     }
 
     private func advanceWriteSet() {
         let (source, wallMilliseconds) = (replica.makeSourceWithoutScans(), host.wallMilliseconds)
-        if writeSets.blocksCommands {
-            activity = (.committingWriteSet, writeSets.lastProgressAt + WriteSetDriver.progressTimeout)
+        if writeSetDriver.blocksCommands {
+            activity = (.committingWriteSet, writeSetDriver.lastProgressAt + WriteSetDriver.progressTimeout)
         }
-        jobs.commit(source) { [writeSets] in
-            try writeSets.prepare(reading: source, wall: wallMilliseconds)
+        jobs.prepareAndSubmit(source) { [writeSetDriver] in
+            try writeSetDriver.prepare(reading: source, wallTime: wallMilliseconds)
         } completion: { [self] result in
-            // After a failed read, `writeSets` retries the step.
+            // After a failed read, `writeSetDriver` retries the step.
             guard case .success(let outcome) = result else { return finishWriteSetStep(nil) }
             finishWriteSetStep(outcome)
         }
@@ -340,24 +344,24 @@ final class Executor {
     private func finishWriteSetStep(_ outcome: Outcome?) {
         if case .unknown = outcome { replica.recordUnknownOutcome() }
         if outcome == .rejected(.overloaded), host.isFlushingBacklog {
-            writeSets.recordFlush(now: host.now)
+            writeSetDriver.recordBackendFlush(now: host.now)
         }
         // A value that expired while its write waited for disk space is never stored, so its expiry produces no event.
-        if writeSets.pendingWrites != nil, outcome != nil, outcome != .rejected(.full) {
+        if writeSetDriver.pendingWrites != nil, outcome != nil, outcome != .rejected(.full) {
             notifier.recordLostExpirations()
         }
-        writeSets.finish(outcome, now: host.now, wall: host.wallMilliseconds)
+        writeSetDriver.finish(outcome, now: host.now, wallTime: host.wallMilliseconds)
         var mayHaveWritten = outcome != nil
-        if let outcome = writeSets.takeOutcome(), let group = runningGroup {
+        if let outcome = writeSetDriver.takeOutcome(), let group = runningGroup {
             (runningGroup, isInLargeCommit) = (nil, false)
             // The group commit may have written nothing: its only effect may be that a large blocking request has
             // blocked again. Waking all waiters would then repeat that request forever.
             mayHaveWritten = mayHaveWritten && group.keyspace.records.writtenRecords > 0
             finish(group, outcome, isWrite: group.keyspace.records.writtenRecords > 0)
         }
-        guard !writeSets.blocksCommands else { return }
+        guard !writeSetDriver.blocksCommands else { return }
         activity.until = 0
         // A write set that another leader began, or that was stalled, has unknown effects on waiters and reclaim tasks.
-        if writeSets.pendingWrites == nil, mayHaveWritten { restartMaintenanceAndWakeAll() }
+        if writeSetDriver.pendingWrites == nil, mayHaveWritten { restartMaintenanceAndWakeAll() }
     }
 }

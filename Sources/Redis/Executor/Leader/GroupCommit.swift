@@ -49,21 +49,21 @@ final class GroupCommit {
     }
 
     /// Whether this group commit repeats a batch after a conflict. Such a batch runs alone.
-    var isRetry: Bool { batches[0].conflicts.count > 0 }
+    var isConflictRetry: Bool { batches[0].conflicts.count > 0 }
     /// Whether this group commit's transaction takes much longer than an ordinary transaction.
     var hasLargeTransaction: Bool {
         keyspace.records.touchedRecords > 2 * Self.targetRecords || keyspace.records.writtenBytes > 2 * Self.targetBytes
     }
     /// Whether the transaction's puts are marked as acceptable on a full disk. That applies to removals (pops, trims
     /// and stream acknowledgements), and also to the deduplication record of a resent or fencing batch in full-disk
-    /// mode. See `Transaction.isRemoval`.
+    /// mode. See `Transaction.putsOnlyRemoveData`.
     var hasRemovals: Bool {
         runner.hasRemovals
             || keyspace.isFullDiskMode && batches.contains(where: \.batch.mode.alwaysWritesDeduplicationRecord)
     }
     /// The keys whose queue of blocked clients has changed.
     var changedTargets: [WaitList.Target] { runner.changedTargets }
-    /// The keys on which a client was blocked, and is not blocked any more.
+    /// The keys on which a client was blocked, and is no longer blocked.
     var vacatedTargets: [WaitList.Target] { runner.vacatedTargets }
 
     /// Takes over the keys whose queues of blocked clients an interrupted group commit has changed, so that this group
@@ -75,11 +75,12 @@ final class GroupCommit {
         let layout = keyspace.layout
         let writers = batches.filter { $0.batch.mode != .reads }
         try keyspace.records.prefetch(
-            [layout.rootKey] + writers.map { layout.deduplicationKey(sender: $0.sender, part: 0) })
+            [layout.rootKey] + writers.map { layout.deduplicationKey(listenerID: $0.listenerID, part: 0) })
         var keys: [Key] = []
         for request in batches.lazy.flatMap({ $0.batch.requests }).prefix(Self.targetRecords) {
             for call in request.calls where keys.count < Self.targetRecords {
-                for key in call.command.keys(in: call.arguments).prefix(256) where key.count <= CommandLimits.keyBytes {
+                for key in call.command.keys(in: call.arguments).prefix(256)
+                where key.count <= CommandLimits.maximumKeyBytes {
                     keys.append(try keyspace.storedKey(key, in: request.database))
                 }
                 if call.command.name.hasPrefix("evalsha"), call.arguments[1].count == 40,
@@ -94,11 +95,11 @@ final class GroupCommit {
 
     func run() throws {
         startedAt = source.nowMilliseconds
-        for pending in batches where !isFull {
-            keyspace.records.limits.valueBytes = min(pending.batch.maximumValueBytes, CommandLimits.maximumValueBytes)
+        for pending in batches where !hasReachedLimit {
+            keyspace.records.limits.valueBytes = min(pending.batch.maximumValueBytes, CommandLimits.valueBytesCeiling)
             requestCounts.append(0)
             do {
-                replies.append(try run(pending.batch, from: pending.sender, after: pending.conflicts))
+                replies.append(try run(pending.batch, from: pending.listenerID, after: pending.conflicts))
             } catch is MalformedBytes {
                 // The deduplication record is corrupt, so the outcome of an earlier attempt cannot be determined.
                 replies.append(.unknown)
@@ -108,7 +109,7 @@ final class GroupCommit {
         elapsedMilliseconds = source.nowMilliseconds - startedAt
     }
 
-    private var isFull: Bool {
+    private var hasReachedLimit: Bool {
         let records = keyspace.records
         return hasRunRequest
             && (records.touchedRecords >= Self.targetRecords || records.writtenBytes >= Self.targetBytes
@@ -116,9 +117,9 @@ final class GroupCommit {
                 || source.nowMilliseconds >= startedAt + source.budgetMilliseconds)
     }
 
-    private func run(_ batch: Batch, from sender: UInt64, after conflicts: Conflicts) throws -> ApplicationReply {
+    private func run(_ batch: Batch, from listenerID: UInt64, after conflicts: Conflicts) throws -> ApplicationReply {
         keyspace.records.beginNextRequest()
-        let record = batch.mode == .reads ? nil : try DeduplicationRecord(of: sender, in: keyspace)
+        let record = batch.mode == .reads ? nil : try DeduplicationRecord(of: listenerID, in: keyspace)
         if let record {
             if record.batchNumber == batch.number { return .response(try record.responses()) }
             // The listener has already sent a newer batch, and no longer waits for this one.
@@ -129,21 +130,21 @@ final class GroupCommit {
         if try keyspace.isBeingRestored() { return .rejected(.overloaded) }
         var (output, needsRecord) = (Bytes(), batch.mode.alwaysWritesDeduplicationRecord)
         for (index, request) in batch.requests.prefix(conflicts.requestLimit).enumerated() {
-            guard index == 0 || output.count < Self.targetBytes && !isFull else { break }
+            guard index == 0 || output.count < Self.targetBytes && !hasReachedLimit else { break }
             runner.requestIndex = index
             runner.environment.cursors.isServingReadOnlyToken = !request.isWritePermitted
             let (response, hasEffect) =
                 conflicts.rejectsFirstRequest
                 ? (.reply(Conflicts.error.reply.encoded(as: request.protocolVersion)), false)
                 : try source.run(hasTimeLimit: limitsReadOnlyTokens && !request.isWritePermitted) {
-                    try runner.run(request, from: sender, in: batch)
+                    try runner.run(request, from: listenerID, in: batch)
                 }
             requestCounts[requestCounts.count - 1] += 1
             hasRunRequest = true
             // If the batch needs a deduplication record, discard a read's long reply and end the batch without that
             // read. The reply is not worth storing in the record, because the read can run again at the start of the
             // next batch.
-            let maximumReplyBytes: Int = index == 0 ? keyspace.records.limits.storedReplyBytes : Self.targetBytes
+            let maximumReplyBytes: Int = index == 0 ? keyspace.records.limits.maximumStoredReplyBytes : Self.targetBytes
             if needsRecord, !hasEffect, response.bytes > maximumReplyBytes { break }
             // A slow batch gets a deduplication record too: the listener may have resent the batch, and the resend must
             // not hold up the database a second time.

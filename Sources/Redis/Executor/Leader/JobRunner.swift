@@ -69,7 +69,7 @@ final class JobRunner {
     }
 
     /// Prepares a transaction on the worker thread, and submits it. The outcome is `nil` if there was no transaction.
-    func commit(
+    func prepareAndSubmit(
         _ source: CancellableSource, _ work: @escaping () throws -> Transaction?,
         completion: @escaping (Result<Outcome?, any Error>) -> Void
     ) {

@@ -37,7 +37,7 @@ final class LargeCommit {
     private var unstagedSteps: Range<Int>
     /// The number of comparisons or staged records in the last transaction, and the wall-clock time of the last
     /// comparisons.
-    private var lastAttempt: (count: Int, wall: UInt64) = (0, 0)
+    private var lastAttempt: (count: Int, wallTime: UInt64) = (0, 0)
 
     init(_ keyspace: Keyspace, limits: LargeCommitLimits) throws {
         let (records, root): (RecordSet, Key) = (keyspace.records, keyspace.layout.rootKey)
@@ -65,7 +65,7 @@ final class LargeCommit {
             }
         }
         writeSet = WriteSet(
-            id: keyspace.newID(), writes, in: layout, records: limits.stepRecords, bytes: limits.stepBytes)
+            id: keyspace.newID(), writes, in: layout, stepRecords: limits.stepRecords, stepBytes: limits.stepBytes)
         unstagedSteps = writeSet.stepNumbers
     }
 
@@ -103,7 +103,7 @@ final class LargeCommit {
             return advance(rootVersion: outcome.firstVersion)
         case .transacted where phase == .comparing:
             let hasExpired: Bool = remainingComparisons.prefix(lastAttempt.count).contains {
-                $0.isLive(at: lastAttempt.wall) && !$0.isLive(at: wallMilliseconds)
+                $0.isLive(at: lastAttempt.wallTime) && !$0.isLive(at: wallMilliseconds)
             }
             return hasExpired ? nil : .failed(outcome)
         case .rejected(.overloaded) where mayRetry:
@@ -117,10 +117,11 @@ final class LargeCommit {
         }
     }
 
-    private func advance(rootVersion written: Version?) -> Result? {
+    /// Moves on after a successful transaction. Returns the result, or `nil` if another transaction follows.
+    private func advance(rootVersion writtenVersion: Version?) -> Result? {
         switch phase {
         case .marking:
-            (rootVersion, phase) = (written, .comparing)
+            (rootVersion, phase) = (writtenVersion, .comparing)
         case .comparing:
             remainingComparisons = remainingComparisons.dropFirst(lastAttempt.count)
             guard remainingComparisons.isEmpty else { break }
@@ -130,7 +131,7 @@ final class LargeCommit {
             unstagedRecords = unstagedRecords.dropFirst(lastAttempt.count)
             if unstagedRecords.isEmpty, unstagedSteps.isEmpty { phase = .committing }
         case .committing:
-            return .committed(writeSet.stepNumbers.isEmpty ? nil : written.map { (committedMarker, $0) })
+            return .committed(writeSet.stepNumbers.isEmpty ? nil : writtenVersion.map { (committedMarker, $0) })
         }
         return nil
     }

@@ -25,7 +25,7 @@ package struct LargeCommitLimits: Hashable, Sendable {
         var raised: CommandLimits = limits
         (raised.maximumWrittenRecords, raised.maximumWrittenBytes) = (requestRecords, requestBytes)
         (raised.maximumReadKeys, raised.maximumReadBytes) = (requestRecords, requestBytes)
-        raised.storedReplyBytes = CommandLimits.replyBytes
+        raised.maximumStoredReplyBytes = CommandLimits.maximumReplyBytes
         return raised
     }
 

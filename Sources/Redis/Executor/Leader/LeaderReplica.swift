@@ -10,7 +10,7 @@ final class LeaderReplica {
     struct View {
         let keyspace: Keyspace
         let source: CancellableSource
-        let pending: PendingView?
+        let pendingWritesView: PendingView?
     }
 
     /// How many milliseconds scans wait for a new leader to sync before they fail.
@@ -19,26 +19,27 @@ final class LeaderReplica {
     private let host: any ApplicationHost
     private let layout: KeyLayout
     private let limits: CommandLimits
-    private let writeSets: WriteSetDriver
+    private let writeSetDriver: WriteSetDriver
     private var random: SplitMix64
     /// The time since which the replica may lack committed keys; `nil` once a barrier has shown that it is complete.
     private var incompleteSince: UInt64?
     private var isBarrierPending = false
 
     init(
-        host: any ApplicationHost, layout: KeyLayout, limits: CommandLimits, writeSets: WriteSetDriver,
+        host: any ApplicationHost, layout: KeyLayout, limits: CommandLimits, writeSetDriver: WriteSetDriver,
         random: SplitMix64
     ) {
         self.host = host
         self.layout = layout
         self.limits = limits
-        self.writeSets = writeSets
+        self.writeSetDriver = writeSetDriver
         self.random = random
         incompleteSince = host.now
     }
 
     var isComplete: Bool { incompleteSince == nil }
 
+    /// Requires a new barrier, because the transaction may have committed keys that the replica lacks.
     func recordUnknownOutcome() { incompleteSince = host.now }
 
     /// Submits a barrier if one is needed.
@@ -53,20 +54,20 @@ final class LeaderReplica {
 
     func makeView() -> View {
         let wallMilliseconds: UInt64 = host.wallMilliseconds
-        let scans: LeaderSource.ScanPolicy =
+        let scanPolicy: LeaderSource.ScanPolicy =
             incompleteSince.map { host.now < $0 + Self.barrierTimeout ? .deferred : .rejected }
-            ?? .allowed(wall: wallMilliseconds)
-        let source = CancellableSource(LeaderSource(host.reader, scanPolicy: scans))
-        let pending: PendingView? = writeSets.pendingWrites.map {
+            ?? .allowed(wallTime: wallMilliseconds)
+        let source = CancellableSource(LeaderSource(host.reader, scanPolicy: scanPolicy))
+        let pendingWritesView: PendingView? = writeSetDriver.pendingWrites.map {
             PendingView($0, over: source, in: layout, wallMilliseconds: wallMilliseconds)
         }
-        let records = RecordSet(source: pending ?? source, now: wallMilliseconds, limits: limits)
-        records.isComparisonExempt = pending?.isPending
+        let records = RecordSet(source: pendingWritesView ?? source, now: wallMilliseconds, limits: limits)
+        records.isComparisonExempt = pendingWritesView?.isPending
         let keyspace = Keyspace(records: records, layout: layout, seed: random.next())
         keyspace.allowsBlindWrites = isComplete
-        (keyspace.clusterLevel, keyspace.pendingWriteSetID) = (host.clusterLevel, writeSets.pendingWrites?.id)
+        (keyspace.clusterLevel, keyspace.pendingWriteSetID) = (host.clusterLevel, writeSetDriver.pendingWrites?.id)
         keyspace.storesTasksOnFullDisk = host.acceptsReclaimNotesWhenFull
-        return View(keyspace: keyspace, source: source, pending: pending)
+        return View(keyspace: keyspace, source: source, pendingWritesView: pendingWritesView)
     }
 
     /// A source for a job that does only point reads.

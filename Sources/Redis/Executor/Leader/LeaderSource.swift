@@ -9,15 +9,15 @@ final class LeaderSource: RecordSource {
         /// The work is too long for the event loop.
         case needsWorker
         /// A scan has to wait until the replica is known to be complete.
-        case needsBarrier
+        case needsCompleteReplica
         /// The database's root record marks an unfinished `WriteSet`, which has to be finished first.
-        case needsWriteSet
+        case hasUnfinishedWriteSet
     }
 
     enum ScanPolicy {
         /// Scans are allowed, and check expiry against the same time as the job's reads. A scan could otherwise omit a
         /// key that the job renews.
-        case allowed(wall: UInt64)
+        case allowed(wallTime: UInt64)
         /// The replica may lack committed keys. A deferred scan interrupts the job, which runs again later. A rejected
         /// scan aborts the request.
         case deferred, rejected
@@ -60,11 +60,11 @@ final class LeaderSource: RecordSource {
         return records
     }
 
-    func scan(prefix: Bytes, after: Key?, limit: Int) throws -> (keys: [Key], reach: Key?) {
+    func scan(prefix: Bytes, after: Key?, limit: Int) throws -> (keys: [Key], resumeAfter: Key?) {
         if isOnEventLoop { throw Interruption.needsWorker }
-        if case .deferred = scanPolicy { throw Interruption.needsBarrier }
-        guard case .allowed(let wall) = scanPolicy,
-            let page = try reader.keys(prefix: prefix, after: after, limit: limit, liveAt: wall)
+        if case .deferred = scanPolicy { throw Interruption.needsCompleteReplica }
+        guard case .allowed(let wallTime) = scanPolicy,
+            let page = try reader.keys(prefix: prefix, after: after, limit: limit, liveAt: wallTime)
         else {
             throw CommandAbort(CommandError("keys cannot be listed while the partition is being repaired; retry later"))
         }

@@ -4,26 +4,28 @@ import KVRedisCommands
 
 /// The executor's sessions with the Redis listeners: their subscriptions, and the events that they poll for. A listener
 /// is the server on a node that accepts Redis clients and forwards their requests. Each listener is identified by its
-/// `sender` ID.
+/// `listenerID`.
 final class Listeners {
     /// The position of a request among those that a listener has sent through one `Lane`: the batch number, and the
     /// index in that batch.
     typealias Position = (batch: UInt64, index: Int)
 
     private final class Session {
-        let sender: UInt64
+        let listenerID: UInt64
         let id: UInt64
         var seenAt: UInt64
         var address: ListenerAddress?
+        /// The number of the listener's clients that subscribe to each topic.
         var topics: [Topic: Int] = [:]
         var patterns: [Bytes: Glob] = [:]
         var patternBytes = 0
         /// The position of the last request that changed `topics`.
-        var lastAnnouncement: Position = (0, 0)
+        var lastReportPosition: Position = (0, 0)
         /// The events that the listener has not acknowledged. `acknowledgedCount` is the number of earlier events.
         var events: [Event] = []
         var acknowledgedCount: UInt64 = 0
         var eventBytes = 0
+        /// The poll that awaits a response, and the time at which it gets one even without events.
         var openPoll: (due: UInt64, reply: (ApplicationReply) -> Void)?
         var respondedAt: UInt64?
         /// The end of the previous leadership, if the open poll asks to resume the events from there.
@@ -36,8 +38,8 @@ final class Listeners {
 
         var isSubscribed: Bool { receivesAllEvents || !topics.isEmpty }
 
-        init(sender: UInt64, id: UInt64, now: UInt64) {
-            self.sender = sender
+        init(listenerID: UInt64, id: UInt64, now: UInt64) {
+            self.listenerID = listenerID
             self.id = id
             seenAt = now
         }
@@ -63,7 +65,7 @@ final class Listeners {
     private var earlyEvents: EarlyEvents
     /// The number of subscribers of each pattern, over all sessions. There are no such totals for channels, so that
     /// ending a session with many channels is fast.
-    private(set) var patterns: [Bytes: Int] = [:]
+    private(set) var subscriberCountsByPattern: [Bytes: Int] = [:]
 
     init(seed: UInt64, now: UInt64) {
         random = SplitMix64(seed: seed)
@@ -71,6 +73,7 @@ final class Listeners {
     }
 
     var isEmpty: Bool { sessions.isEmpty }
+    /// For each listener, the number of subscribed clients by topic.
     var subscriptions: [[Topic: Int]] { sessions.map(\.topics) }
     var hasSubscriptions: Bool { sessions.contains(where: \.isSubscribed) }
     /// Whether any listener may want keyspace events, including a listener that has not connected yet.
@@ -90,14 +93,14 @@ final class Listeners {
 
     /// Keeps the listener's session alive, or starts one, and returns the session's ID.
     @discardableResult
-    func refreshSession(_ sender: UInt64, now: UInt64) -> UInt64 { session(of: sender, now: now).id }
+    func refreshSession(_ listenerID: UInt64, now: UInt64) -> UInt64 { session(of: listenerID, now: now).id }
 
-    private func session(of sender: UInt64, now: UInt64) -> Session {
-        if let session = sessions.first(where: { $0.sender == sender }) {
+    private func session(of listenerID: UInt64, now: UInt64) -> Session {
+        if let session = sessions.first(where: { $0.listenerID == listenerID }) {
             session.seenAt = max(session.seenAt, now)
             return session
         }
-        let session = Session(sender: sender, id: random.next() | 1, now: now)
+        let session = Session(listenerID: listenerID, id: random.next() | 1, now: now)
         sessions.append(session)
         return session
     }
@@ -107,10 +110,11 @@ final class Listeners {
     /// Applies a listener's report of its subscriptions, unless the report is outdated. A listener may send a batch
     /// more than once, and a delayed attempt must not undo a newer report. The newer report may even be later in the
     /// same batch, because the delayed attempt may not run the whole batch.
-    func subscribe(_ sender: UInt64, _ changes: [(topic: Topic, clients: Int)], at position: Position, now: UInt64) {
-        let session = session(of: sender, now: now)
-        guard position >= session.lastAnnouncement else { return }
-        session.lastAnnouncement = position
+    func subscribe(_ listenerID: UInt64, _ changes: [(topic: Topic, clients: Int)], at position: Position, now: UInt64)
+    {
+        let session = session(of: listenerID, now: now)
+        guard position >= session.lastReportPosition else { return }
+        session.lastReportPosition = position
         for (topic, clients) in changes { setSubscribers(topic, count: clients, in: session) }
     }
 
@@ -118,10 +122,12 @@ final class Listeners {
         let previous =
             count > 0 ? session.topics.updateValue(count, forKey: topic) : session.topics.removeValue(forKey: topic)
         guard topic.isPattern else { return }
-        let (before, total) = (session.patterns.count, (patterns[topic.name] ?? 0) + count - (previous ?? 0))
+        let (oldPatternCount, total) = (
+            session.patterns.count, (subscriberCountsByPattern[topic.name] ?? 0) + count - (previous ?? 0)
+        )
         session.patterns[topic.name] = count > 0 ? Glob(topic.name) : nil
-        session.patternBytes += (session.patterns.count - before) * (topic.name.count + 16)
-        patterns[topic.name] = total > 0 ? total : nil
+        session.patternBytes += (session.patterns.count - oldPatternCount) * (topic.name.count + 16)
+        subscriberCountsByPattern[topic.name] = total > 0 ? total : nil
     }
 
     // MARK: Events
@@ -156,7 +162,7 @@ final class Listeners {
 
     func wake(_ waiters: [WaitList.ID]) {
         for waiter in waiters {
-            guard let session = sessions.first(where: { $0.sender == waiter.sender }) else { continue }
+            guard let session = sessions.first(where: { $0.listenerID == waiter.listenerID }) else { continue }
             add(.wake(waiter: waiter.number), to: session)
         }
     }
@@ -167,9 +173,9 @@ final class Listeners {
     }
 
     func receive(
-        _ poll: Poll, from sender: UInt64, isLocal: Bool, now: UInt64, reply: @escaping (ApplicationReply) -> Void
+        _ poll: Poll, from listenerID: UInt64, isLocal: Bool, now: UInt64, reply: @escaping (ApplicationReply) -> Void
     ) {
-        let session = session(of: sender, now: now)
+        let session = session(of: listenerID, now: now)
         session.openPoll?.reply(.unknown)
         session.address = ListenerAddress(address: poll.address, isOnLeaderNode: isLocal)
         session.requestedResumePoint = poll.session == session.id ? nil : poll.resumesAfter
@@ -238,7 +244,7 @@ final class Listeners {
             session.openPoll?.reply(.unknown)
         }
         sessions.removeAll { session in ended.contains { $0 === session } }
-        return Set(ended.map(\.sender))
+        return Set(ended.map(\.listenerID))
     }
 
     /// Completes all open polls at the end of the leadership.

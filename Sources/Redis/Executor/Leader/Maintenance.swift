@@ -8,19 +8,20 @@ final class Maintenance {
     private let layout: KeyLayout
     private let replica: LeaderReplica
     private let jobs: JobRunner
-    private let writeSets: WriteSetDriver
+    private let writeSetDriver: WriteSetDriver
     private var reclaimSchedule = ReclaimSchedule()
     private var renewals = ScriptRenewals()
     private var restoreDetector = RestoreDetector()
 
     init(
-        host: any ApplicationHost, layout: KeyLayout, replica: LeaderReplica, jobs: JobRunner, writeSets: WriteSetDriver
+        host: any ApplicationHost, layout: KeyLayout, replica: LeaderReplica, jobs: JobRunner,
+        writeSetDriver: WriteSetDriver
     ) {
         self.host = host
         self.layout = layout
         self.replica = replica
         self.jobs = jobs
-        self.writeSets = writeSets
+        self.writeSetDriver = writeSetDriver
     }
 
     /// Starts a job if one is due, and returns whether it did.
@@ -29,7 +30,7 @@ final class Maintenance {
         // Skip the restore check while a write set is waiting for disk space. During that time, deleting a key that has
         // a pending write changes the root, which would look like a restore. `WriteSetDriver` detects real restores
         // meanwhile.
-        if restoreDetector.isDue(now: host.now), writeSets.pendingWrites == nil {
+        if restoreDetector.isDue(now: host.now), writeSetDriver.pendingWrites == nil {
             checkForRestore(onRestore)
         } else if replica.isComplete, reclaimSchedule.isDue(now: host.now) {
             reclaim()
@@ -74,13 +75,14 @@ final class Maintenance {
         in view: LeaderReplica.View, step: @escaping () throws -> Void,
         completion: @escaping (_ hasSucceeded: Bool, Outcome?) -> Void
     ) {
-        jobs.commit(view.source) {
-            if try view.keyspace.loadRoot() != nil { throw LeaderSource.Interruption.needsWriteSet }
+        jobs.prepareAndSubmit(view.source) {
+            if try view.keyspace.loadRoot() != nil { throw LeaderSource.Interruption.hasUnfinishedWriteSet }
             try step()
-            return view.keyspace.records.writes.isEmpty ? nil : try Transaction(view.keyspace, over: view.pending)
+            return view.keyspace.records.writes.isEmpty
+                ? nil : try Transaction(view.keyspace, over: view.pendingWritesView)
         } completion: { [self] result in
-            if case .failure(LeaderSource.Interruption.needsWriteSet) = result {
-                writeSets.scheduleRootRead(now: host.now)
+            if case .failure(LeaderSource.Interruption.hasUnfinishedWriteSet) = result {
+                writeSetDriver.scheduleRootRead(now: host.now)
             }
             guard case .success(let outcome) = result else { return completion(false, nil) }
             switch outcome {

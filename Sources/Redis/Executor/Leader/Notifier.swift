@@ -36,6 +36,7 @@ final class Notifier {
         expirationsHeldUntil = now + Self.holdMilliseconds
     }
 
+    /// Whether expirations are waiting for `root`, without which they cannot be turned into events.
     var needsRoot: Bool { !isRootKnown && !expirations.isEmpty }
     /// Whether events are waiting for delivery.
     var hasBacklog: Bool { !backlog.isEmpty }
@@ -66,7 +67,7 @@ final class Notifier {
         for expiration in expired {
             guard expirationBytes < Expiration.maximumQueueBytes else { return hasLostExpirations = true }
             expirations.append(expiration)
-            expirationBytes += expiration.bytes
+            expirationBytes += expiration.memoryBytes
         }
     }
 

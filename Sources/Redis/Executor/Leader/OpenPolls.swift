@@ -5,13 +5,13 @@ import KVOperations
 /// would then consider the leader down, and report that to its Sentinel clients.
 struct OpenPolls {
     private final class Poll {
-        let sender: UInt64
+        let listenerID: UInt64
         /// When the poll is rejected, in milliseconds.
         let deadline: UInt64
         var reply: ((ApplicationReply) -> Void)?
 
-        init(sender: UInt64, deadline: UInt64, reply: @escaping (ApplicationReply) -> Void) {
-            self.sender = sender
+        init(listenerID: UInt64, deadline: UInt64, reply: @escaping (ApplicationReply) -> Void) {
+            self.listenerID = listenerID
             self.deadline = deadline
             self.reply = reply
         }
@@ -21,11 +21,11 @@ struct OpenPolls {
     private var polls: [Poll] = []
 
     /// Tracks a poll. Returns a wrapper of `reply` that does nothing once the poll has been rejected.
-    mutating func track(_ reply: @escaping (ApplicationReply) -> Void, of sender: UInt64, now: UInt64) -> (
+    mutating func track(_ reply: @escaping (ApplicationReply) -> Void, of listenerID: UInt64, now: UInt64) -> (
         ApplicationReply
     ) -> Void {
-        let poll: Poll = Poll(sender: sender, deadline: now + 2 * Listeners.pollMilliseconds, reply: reply)
-        polls.removeAll { $0.sender == sender }
+        let poll: Poll = Poll(listenerID: listenerID, deadline: now + 2 * Listeners.pollMilliseconds, reply: reply)
+        polls.removeAll { $0.listenerID == listenerID }
         polls.append(poll)
         return { poll.reply.take()?($0) }
     }

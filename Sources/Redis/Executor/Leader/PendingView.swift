@@ -54,14 +54,14 @@ final class PendingView: RecordSource {
         }
     }
 
-    func scan(prefix: Bytes, after: Key?, limit: Int) throws -> (keys: [Key], reach: Key?) {
+    func scan(prefix: Bytes, after: Key?, limit: Int) throws -> (keys: [Key], resumeAfter: Key?) {
         let marker: WriteSetMarker = try loadRoot().marker
-        let page: (keys: [Key], reach: Key?) = try base.scan(prefix: prefix, after: after, limit: limit)
-        let following: ArraySlice<PendingWrites.Write> = pending.writes { key in
+        let page: (keys: [Key], resumeAfter: Key?) = try base.scan(prefix: prefix, after: after, limit: limit)
+        let remainingWrites: ArraySlice<PendingWrites.Write> = pending.writes { key in
             !key.bytes.lexicographicallyPrecedes(prefix) && after.map { key > $0 } ?? true
         }
-        let writes: ArraySlice<PendingWrites.Write> = following.prefix(limit).prefix { $0.key.hasPrefix(prefix) }
-        let pageEnd: Key? = [page.reach, writes.count == limit ? writes.last?.key : nil].compactMap { $0 }.min()
+        let writes: ArraySlice<PendingWrites.Write> = remainingWrites.prefix(limit).prefix { $0.key.hasPrefix(prefix) }
+        let pageEnd: Key? = [page.resumeAfter, writes.count == limit ? writes.last?.key : nil].compactMap { $0 }.min()
         let live: [Key] = writes.filter {
             marker.isPending(write: $0.index, of: $0.step) && $0.value?.isLive(at: wallMilliseconds) == true
         }.map(\.key)
@@ -80,7 +80,7 @@ final class PendingView: RecordSource {
         if let root { return root }
         guard let record = try base.read([layout.rootKey]).first ?? nil,
             let marker = record.value.flatMap(WriteSetMarker.init(encoded:)), pending.coversRemainingSteps(marker)
-        else { throw LeaderSource.Interruption.needsWriteSet }
+        else { throw LeaderSource.Interruption.hasUnfinishedWriteSet }
         root = (record.version, marker)
         return (record.version, marker)
     }

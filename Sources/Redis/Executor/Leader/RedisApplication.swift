@@ -9,9 +9,11 @@ package final class RedisApplication: PartitionApplication {
     package struct Settings: Sendable {
         package var limits = CommandLimits()
         package var largeCommits: LargeCommitLimits = LargeCommitLimits()
-        package var makeEngine: @Sendable () -> (any ScriptEngine)?
+        package var makeScriptEngine: @Sendable () -> (any ScriptEngine)?
 
-        package init(makeEngine: @escaping @Sendable () -> (any ScriptEngine)?) { self.makeEngine = makeEngine }
+        package init(makeScriptEngine: @escaping @Sendable () -> (any ScriptEngine)?) {
+            self.makeScriptEngine = makeScriptEngine
+        }
     }
 
     /// The maximum size of a message that is decoded on the event loop. A longer message may have so many arguments
@@ -61,7 +63,7 @@ package final class RedisApplication: PartitionApplication {
         guard case .part(let part) = message.body else {
             return executor.receive(message, isLocal: isLocal, reply: reply)
         }
-        switch upload.add(part, from: message.sender, now: host.now) {
+        switch upload.add(part, from: message.listenerID, now: host.now) {
         case .incomplete: reply(.response([]))
         case .complete(let parts): decodeOnWorker(parts, isLocal: isLocal, reply: reply)
         case .rejected(let rejection): reply(.rejected(rejection))

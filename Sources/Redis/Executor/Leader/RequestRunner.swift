@@ -44,7 +44,9 @@ struct RequestRunner {
     /// Runs the request.
     /// - Returns: the response, and `hasEffect`: whether the request has written or published anything, in which case
     ///   it must not run again.
-    mutating func run(_ request: Request, from sender: UInt64, in batch: Batch) throws -> (Response, hasEffect: Bool) {
+    mutating func run(_ request: Request, from listenerID: UInt64, in batch: Batch) throws -> (
+        Response, hasEffect: Bool
+    ) {
         let records = keyspace.records
         records.beginNextRequest()
         let limit: Int = records.limits.memoryBytes
@@ -59,7 +61,7 @@ struct RequestRunner {
         let publicationCountBefore: Int = keyspace.outbox.count
         let failure: CommandError
         do {
-            let response = try respond(to: request, from: sender, in: batch, context)
+            let response = try respond(to: request, from: listenerID, in: batch, context)
             let garbage = try UnrecordedGarbage(replacingTasksOf: keyspace)
             let hasEffect = records.hasRequestWritten || context.hasPublished
             let needsSpace = keyspace.isFullDiskMode && storesValues
@@ -96,12 +98,14 @@ struct RequestRunner {
     }
 
     private func checkReplySize(_ response: Response, hasEffect: Bool) throws {
-        let limit = hasEffect ? keyspace.records.limits.storedReplyBytes : CommandLimits.replyBytes
+        let limit = hasEffect ? keyspace.records.limits.maximumStoredReplyBytes : CommandLimits.maximumReplyBytes
         guard response.bytes > limit else { return }
         throw CommandAbort.overLimit("\(hasEffect ? "writes and " : "")returns more than \(limit) bytes")
     }
 
-    private mutating func respond(to request: Request, from sender: UInt64, in batch: Batch, _ context: CommandContext)
+    private mutating func respond(
+        to request: Request, from listenerID: UInt64, in batch: Batch, _ context: CommandContext
+    )
         throws -> Response
     {
         switch request.body {
@@ -109,7 +113,7 @@ struct RequestRunner {
             return .reply(reply)
         case .call(let call):
             if let waiter = request.waiter {
-                return try runBlockingCommand(call, waiter, of: request, from: sender, context)
+                return try runBlockingCommand(call, waiter, of: request, from: listenerID, context)
             }
             context.resumePosition = request.resumePosition
             let reply = try context.call(call.command, call.arguments)
@@ -121,7 +125,7 @@ struct RequestRunner {
             return .versions(
                 try keys.map { try keyspace.records.version(of: keyspace.storedKey($0, in: request.database)) })
         case .subscribe(let changes):
-            environment.listeners.subscribe(sender, changes, at: (batch.number, requestIndex), now: now)
+            environment.listeners.subscribe(listenerID, changes, at: (batch.number, requestIndex), now: now)
             keyspace.hasSubscribers = environment.listeners.expectsEvents
             return .reply([])
         }
@@ -137,10 +141,10 @@ struct RequestRunner {
                 return .reply(Reply.nullArray.encoded(as: protocolVersion))
             }
         }
-        context.isStandalone = false
+        context.isOutsideTransactionOrScript = false
         var output = Bytes()
         output.appendHeader("*", Int64(steps.count))
-        for (index, step) in steps.enumerated() where output.count <= CommandLimits.replyBytes {
+        for (index, step) in steps.enumerated() where output.count <= CommandLimits.maximumReplyBytes {
             if index > 0, index.isMultiple(of: Self.prefetchBatchSize) {
                 try prefetch(steps[index...].prefix(Self.prefetchBatchSize), in: context.database)
             }
@@ -166,10 +170,10 @@ struct RequestRunner {
     }
 
     private mutating func runBlockingCommand(
-        _ call: Request.Call, _ waiter: Request.Waiter, of request: Request, from sender: UInt64,
+        _ call: Request.Call, _ waiter: Request.Waiter, of request: Request, from listenerID: UInt64,
         _ context: CommandContext
     ) throws -> Response {
-        let id = WaitList.ID(sender: sender, number: waiter.id)
+        let id = WaitList.ID(listenerID: listenerID, number: waiter.id)
         // Keep only the targets whose waiters compete for elements, which excludes XREAD's: a stream that has entries
         // is not ready for an XREAD that has already seen them.
         var vacated = environment.waitList.remove(id).filter(\.isContested)
@@ -179,14 +183,14 @@ struct RequestRunner {
         environment.yieldsToWaiters = !waiter.isFinalAttempt
         let reply = try context.call(call.command, call.arguments)
         guard let wait = context.pendingWait, !waiter.isFinalAttempt else { return .reply(try context.encode(reply)) }
-        let ticket = waiter.ticket ?? environment.waitList.newTicket(wall: context.now)
+        let ticket = waiter.ticket ?? environment.waitList.newTicket(wallTime: context.now)
         let awaited = wait.keys.map {
             WaitList.Target(database: context.database, key: $0, type: wait.type, group: wait.group)
         }
         try environment.waitList.add(id, ticket: ticket, targets: awaited, isReadOnly: !request.isWritePermitted)
         changedTargets += awaited.filter(\.isContested)
         vacated = []
-        let session = environment.listeners.refreshSession(sender, now: now)
+        let session = environment.listeners.refreshSession(listenerID, now: now)
         return .blocked(session: session, ticket: ticket, timeout: wait.timeout, retry: wait.retryArguments)
     }
 

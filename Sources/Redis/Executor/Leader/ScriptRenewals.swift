@@ -26,7 +26,7 @@ struct ScriptRenewals {
     func step(in keyspace: Keyspace) throws -> [Key] {
         // During a restore, the restored data determines which scripts exist, so all queued renewals are dropped.
         guard try !keyspace.isBeingRestored() else { return Array(queuedKeys) }
-        keyspace.records.limits.valueBytes = CommandLimits.maximumValueBytes
+        keyspace.records.limits.valueBytes = CommandLimits.valueBytesCeiling
         var renewed: [Key] = []
         for key in queuedKeys.prefix(Self.maximumScriptsPerStep)
         where keyspace.records.readBytes < Self.maximumBytesPerStep {

@@ -13,6 +13,7 @@ struct Upload {
     /// Milliseconds after which an upload without a new part is dropped.
     private static let idleTimeout: UInt64 = 10_000
 
+    /// The listener, the lane and the ID of the upload in progress; `nil` if there is none.
     private var source: (sender: UInt64, isRead: Bool, id: UInt64)?
     private var parts: [Bytes] = []
     private var expiresAt: UInt64 = 0

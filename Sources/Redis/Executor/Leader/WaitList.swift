@@ -3,15 +3,17 @@ import KVRedisCommands
 /// The blocked clients of a database, in order of arrival. The list only decides which client retries next: a woken
 /// client sends an ordinary pop, so losing this state cannot lose or duplicate an element.
 ///
-/// A waiter's *ticket* is a number that determines its order in all wait queues. `now` is in milliseconds, and `wall`
-/// is in milliseconds since 1970.
+/// A waiter's *ticket* is a number that determines its order in all wait queues. `now` is in milliseconds, and
+/// `wallTime` is in milliseconds since 1970.
 struct WaitList {
-    /// Identifies a waiter by the ID of its listener (`sender`) and the number that this listener gave it.
+    /// Identifies a waiter by the ID of its listener (`listenerID`) and the number that this listener gave it.
     struct ID: Hashable, Comparable {
-        let sender: UInt64
+        let listenerID: UInt64
         let number: UInt64
 
-        static func < (left: ID, right: ID) -> Bool { (left.sender, left.number) < (right.sender, right.number) }
+        static func < (left: ID, right: ID) -> Bool {
+            (left.listenerID, left.number) < (right.listenerID, right.number)
+        }
     }
 
     /// A key on which clients wait. Each target has its own wait queue.
@@ -75,13 +77,14 @@ struct WaitList {
 
     /// Returns a ticket for a newly blocked client. Tickets follow the wall clock, so that the order survives a change
     /// of leader.
-    mutating func newTicket(wall: UInt64) -> UInt64 {
-        lastTicket = max(lastTicket &+ 1, wall << 16)
+    mutating func newTicket(wallTime: UInt64) -> UInt64 {
+        lastTicket = max(lastTicket &+ 1, wallTime << 16)
         return lastTicket
     }
 
     func hasWaiters(for target: Target) -> Bool { queues[target] != nil }
 
+    /// The number of waiters ahead of `ticket` in the target's queue; all of them if `ticket` is `nil`.
     func waiterCount(for target: Target, before ticket: UInt64?) -> Int {
         guard let queue = queues[target] else { return 0 }
         return ticket.map { Self.position(of: $0, in: queue) } ?? queue.count
@@ -101,8 +104,8 @@ struct WaitList {
 
     /// Returns the consumer group queues whose stream has expired. The waiters in these queues must get an error, and
     /// no command would wake them when the stream expires.
-    func expiredTargets(wall: UInt64) -> [Target] {
-        sortedByFirstWaiter(streamExpiryTimes.filter { $0.value <= wall }.keys)
+    func expiredTargets(wallTime: UInt64) -> [Target] {
+        sortedByFirstWaiter(streamExpiryTimes.filter { $0.value <= wallTime }.keys)
     }
 
     private func sortedByFirstWaiter(_ targets: some Sequence<Target>) -> [Target] {
@@ -201,11 +204,11 @@ struct WaitList {
         }
     }
 
-    /// The waiters that belong to the listeners in `senders`, were woken too long ago, or are partly cancelled.
-    func abandonedWaiters(by senders: Set<UInt64>, now: UInt64) -> [ID] {
+    /// The waiters that belong to the listeners in `listenerIDs`, were woken too long ago, or are partly cancelled.
+    func abandonedWaiters(by listenerIDs: Set<UInt64>, now: UInt64) -> [ID] {
         waiters.compactMap { id, waiter in
             let hasReservationExpired = waiter.wokenAt.map { now >= $0 + Self.reservationMilliseconds } ?? false
-            return hasReservationExpired || waiter.isCancelled || senders.contains(id.sender) ? id : nil
+            return hasReservationExpired || waiter.isCancelled || listenerIDs.contains(id.listenerID) ? id : nil
         }.sorted()
     }
 

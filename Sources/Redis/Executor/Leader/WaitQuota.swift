@@ -17,6 +17,7 @@ struct WaitQuota {
     /// The memory of an entry in a key's wait queue, without the key itself.
     private static let bytesPerTarget: Int = 192
 
+    /// The reserved bytes of clients with read-only tokens (key `true`) and of all other clients (`false`).
     private var usedBytesByReadOnly: [Bool: Int] = [:]
 
     mutating func reserve(_ targets: [WaitList.Target], isReadOnly: Bool) throws(CommandAbort) -> Charge {

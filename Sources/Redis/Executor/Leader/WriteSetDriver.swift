@@ -2,10 +2,10 @@ import KVOperations
 import KVProtocols
 import KVRedisCommands
 
-/// Finishes or aborts a `LargeCommit`, or a write set that another leader has left unfinished. A `WriteSet` is applied
-/// in steps, one transaction each. Until a step is applied, its writes are stored in records called parts. While a
-/// write set is in progress, a `WriteSetMarker` replaces the database's root record; the driver runs until the ordinary
-/// root is back.
+/// Finishes or aborts a `WriteSet`: writes that are too large for one transaction. A `LargeCommit` stores the write
+/// set, on this leader or an earlier one. The write set is then applied in steps, one transaction each. Until a step is
+/// applied, its writes are stored in records called parts. While a write set is in progress, a `WriteSetMarker`
+/// replaces the database's root record; the driver runs until the ordinary root is back.
 ///
 /// The executor calls `prepare` on the worker thread, submits the returned transaction, and passes the outcome to
 /// `finish`. Times are in milliseconds.
@@ -23,7 +23,7 @@ final class WriteSetDriver {
         case applying(WriteSetMarker, Version)
         /// A full disk has rejected the transaction that was prepared in the state `applying`. The next `prepare` sets
         /// `pendingWrites` and moves to `stalled`.
-        case rejected(WriteSetMarker)
+        case rejectedByFullDisk(WriteSetMarker)
         /// The driver is waiting for disk space. Until the next attempt, commands run and read the unapplied writes
         /// from `pendingWrites`.
         case stalled
@@ -53,7 +53,7 @@ final class WriteSetDriver {
     var blocksCommands: Bool {
         switch state {
         case .idle, .stalled: false
-        case .committing, .needsRootRead, .verifyingCorruption, .applying, .rejected: true
+        case .committing, .needsRootRead, .verifyingCorruption, .applying, .rejectedByFullDisk: true
         }
     }
 
@@ -74,13 +74,13 @@ final class WriteSetDriver {
         if case .transacted(true, _) = outcome, blocksCommands { nil } else { outcome.take() }
     }
 
-    func prepare(reading source: any RecordSource, wall: UInt64) throws -> Transaction? {
+    func prepare(reading source: any RecordSource, wallTime: UInt64) throws -> Transaction? {
         switch state {
         case .idle: return nil
-        case .committing(let commit): return commit.nextTransaction(wallMilliseconds: wall)
-        case .needsRootRead, .verifyingCorruption, .stalled: return try prepareFromRoot(source, wall: wall)
-        case .applying(let marker, let version): return stepTransaction(marker, version, wall: wall)
-        case .rejected(let marker):
+        case .committing(let commit): return commit.nextTransaction(wallMilliseconds: wallTime)
+        case .needsRootRead, .verifyingCorruption, .stalled: return try prepareFromRoot(source, wallTime: wallTime)
+        case .applying(let marker, let version): return stepTransaction(marker, version, wallTime: wallTime)
+        case .rejectedByFullDisk(let marker):
             if pendingWrites?.coversRemainingSteps(marker) != true { pendingWrites = PendingWrites(marker, writeSet) }
             state = .stalled
             return nil
@@ -89,11 +89,11 @@ final class WriteSetDriver {
 
     /// Counts a backend flush as progress. A slow backend can take longer than `progressTimeout` to free capacity for
     /// the next transaction.
-    func recordFlush(now: UInt64) { lastProgressAt = now }
+    func recordBackendFlush(now: UInt64) { lastProgressAt = now }
 
     /// Advances the state with the outcome of the transaction that `prepare` returned.
     /// - Parameter result: `nil` if there was no transaction.
-    func finish(_ result: Outcome?, now: UInt64, wall: UInt64) {
+    func finish(_ result: Outcome?, now: UInt64, wallTime: UInt64) {
         var isSuccess: Bool = false
         if case .transacted(true, _) = result { (isSuccess, lastProgressAt) = (true, now) }
         pausedUntil = isSuccess ? now : now + Self.retryDelay
@@ -103,7 +103,8 @@ final class WriteSetDriver {
         case (.committing(let commit), let result?):
             recordResult(
                 commit,
-                commit.finish(result, wallMilliseconds: wall, mayRetry: now < lastProgressAt + Self.progressTimeout))
+                commit.finish(result, wallMilliseconds: wallTime, mayRetry: now < lastProgressAt + Self.progressTimeout)
+            )
         case (.verifyingCorruption(let root), _) where isSuccess:
             corruptRootVersion = root
             reset()
@@ -112,7 +113,7 @@ final class WriteSetDriver {
             if marker.steps.isEmpty { return reset() }
             state = result.firstVersion.map { .applying(marker, $0) } ?? .needsRootRead
         case (.applying(let marker, _), .rejected(.full)):
-            (state, pausedUntil) = (.rejected(marker), now)
+            (state, pausedUntil) = (.rejectedByFullDisk(marker), now)
         case (.applying, .transacted), (.applying, .unknown):
             state = .needsRootRead
         default:
@@ -124,9 +125,9 @@ final class WriteSetDriver {
         switch result {
         case nil:
             break
-        case .committed(let marked):
-            (outcome, writeSet) = (.transacted(true, []), marked == nil ? nil : commit.writeSet)
-            state = marked.map { .applying($0.marker, $0.version) } ?? .idle
+        case .committed(let storedMarker):
+            (outcome, writeSet) = (.transacted(true, []), storedMarker == nil ? nil : commit.writeSet)
+            state = storedMarker.map { .applying($0.marker, $0.version) } ?? .idle
         case .failed(let failure):
             (outcome, state) = (failure, .needsRootRead)
         }
@@ -137,7 +138,7 @@ final class WriteSetDriver {
     /// Reads the root, and prepares the next transaction for the marker that is stored there. The root that is read may
     /// be stale. This is safe because every transaction compares the root's version. If this method finds no marker and
     /// calls `reset`, the commands that run next compare that version too.
-    private func prepareFromRoot(_ source: any RecordSource, wall: UInt64) throws -> Transaction? {
+    private func prepareFromRoot(_ source: any RecordSource, wallTime: UInt64) throws -> Transaction? {
         guard let root = try source.read([layout.rootKey]).first ?? nil, root.version != corruptRootVersion,
             let marker = root.value.flatMap(WriteSetMarker.init(encoded:))
         else {
@@ -156,41 +157,41 @@ final class WriteSetDriver {
             }
         }
         state = .applying(marker, root.version)
-        return stepTransaction(marker, root.version, wall: wall)
+        return stepTransaction(marker, root.version, wallTime: wallTime)
     }
 
-    private func stepTransaction(_ marker: WriteSetMarker, _ version: Version, wall: UInt64) -> Transaction {
+    private func stepTransaction(_ marker: WriteSetMarker, _ version: Version, wallTime: UInt64) -> Transaction {
         let tests: [Transaction.Test] = [Transaction.Test(layout.rootKey, version: version)]
-        attemptedStep = nextStep(of: marker, wall: wall)
+        attemptedStep = nextStep(of: marker, wallTime: wallTime)
         guard let step = attemptedStep, let writeSet else {
-            let task: WriteSet.Write = WriteSet.reclaimTask(id: marker.id, in: layout)
-            return Transaction(tests: tests, writes: [marker.rootWrite(in: layout), task])
+            let reclaimTask: WriteSet.Write = WriteSet.reclaimTask(id: marker.id, in: layout)
+            return Transaction(tests: tests, writes: [marker.rootWrite(in: layout), reclaimTask])
         }
         var advancedMarker: WriteSetMarker = marker
         advancedMarker.markApplied(step)
         let partDeletions: [WriteSet.Write] = writeSet.partKeys(of: step).map { ($0, nil) }
-        let applied: [WriteSet.Write] = Array(writes(of: step, marker, wall: wall))
+        let applied: [WriteSet.Write] = Array(writes(of: step, marker, wallTime: wallTime))
         return Transaction(tests: tests, writes: [advancedMarker.rootWrite(in: layout)] + applied + partDeletions)
     }
 
     /// Chooses the step to apply. While stalled, it prefers a step whose values have all been deleted since the write
     /// set was committed: a full disk accepts that step, and applying it frees the space of its parts.
-    private func nextStep(of marker: WriteSetMarker, wall: UInt64) -> Int? {
+    private func nextStep(of marker: WriteSetMarker, wallTime: UInt64) -> Int? {
         guard pendingWrites != nil else { return marker.steps.first }
         let needsNoSpace: (WriteSet.Write) -> Bool = { write in
             write.value.map { ReclaimNote.matches(write.key, $0.bytes) } ?? true
         }
-        return marker.remainingSteps.first { writes(of: $0, marker, wall: wall).allSatisfy(needsNoSpace) }
+        return marker.remainingSteps.first { writes(of: $0, marker, wallTime: wallTime).allSatisfy(needsNoSpace) }
             ?? marker.steps.first
     }
 
-    private func writes(of step: Int, _ marker: WriteSetMarker, wall: UInt64) -> some Sequence<WriteSet.Write> {
+    private func writes(of step: Int, _ marker: WriteSetMarker, wallTime: UInt64) -> some Sequence<WriteSet.Write> {
         let hasStalled: Bool = pendingWrites != nil
         return (writeSet?.writes(of: step) ?? []).enumerated().lazy.compactMap { index, write -> WriteSet.Write? in
             guard marker.isPending(write: index, of: step) else { return nil }
             // Turn an expired value into a delete. No command would delete the value, so a full disk would keep
             // rejecting this step.
-            return hasStalled && write.value?.isLive(at: wall) == false ? (write.key, nil) : write
+            return hasStalled && write.value?.isLive(at: wallTime) == false ? (write.key, nil) : write
         }
     }
 }

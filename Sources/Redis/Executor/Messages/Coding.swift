@@ -34,6 +34,7 @@ extension Bytes {
 extension ByteReader {
     fileprivate mutating func flag() throws -> Bool { try byte() != 0 }
     fileprivate mutating func optionalBytes() throws -> Bytes? { try flag() ? lengthPrefixed() : nil }
+    /// Decodes a list of byte strings, such as a command's arguments or the keys of a WATCH.
     fileprivate mutating func arguments() throws -> [Bytes] { try list { try $0.lengthPrefixed() } }
 
     fileprivate mutating func version() throws -> Version? {
@@ -155,7 +156,7 @@ extension ListenerMessage {
     var encoded: Bytes {
         var bytes = Bytes()
         bytes.appendLengthPrefixed(Array(database.utf8))
-        bytes.appendFixed(sender)
+        bytes.appendFixed64(listenerID)
         bytes.appendCount(cancelledWaiters.count)
         for id in cancelledWaiters { bytes.appendVarint(id) }
         switch body {
@@ -172,7 +173,7 @@ extension ListenerMessage {
             }
         case .poll(let poll):
             bytes.append(1)
-            bytes.appendFixed(poll.session)
+            bytes.appendFixed64(poll.session)
             bytes.appendVarint(poll.receivedEventCount)
             bytes.appendLengthPrefixed(Array(poll.address.utf8))
             // Earlier releases ignore this trailing field.
@@ -193,7 +194,7 @@ extension ListenerMessage {
     init(decoding bytes: Bytes) throws {
         var reader = ByteReader(bytes)
         database = try reader.lengthPrefixed().text
-        sender = try reader.fixed()
+        listenerID = try reader.fixed64()
         cancelledWaiters = try reader.list { try $0.varint() }
         switch try reader.byte() {
         case 0:
@@ -208,7 +209,7 @@ extension ListenerMessage {
             body = .batch(batch)
         case 1:
             var poll = try Poll(
-                session: reader.fixed(), receivedEventCount: reader.varint(), address: reader.lengthPrefixed().text)
+                session: reader.fixed64(), receivedEventCount: reader.varint(), address: reader.lengthPrefixed().text)
             if reader.remaining > 0 { poll.resumesAfter = try reader.leadershipEnd() }
             body = .poll(poll)
         case 2: body = .probe
@@ -283,7 +284,7 @@ extension Response {
 extension PollReply {
     var encoded: Bytes {
         var bytes = Bytes()
-        bytes.appendFixed(session)
+        bytes.appendFixed64(session)
         bytes.appendVarint(offset)
         bytes.appendCount(events.count)
         for event in events {
@@ -312,7 +313,7 @@ extension PollReply {
 
     init(decoding bytes: Bytes) throws {
         var reader = ByteReader(bytes)
-        session = try reader.fixed()
+        session = try reader.fixed64()
         offset = UInt64(try reader.count())
         events = try reader.list {
             try $0.flag() ? .message(channel: $0.lengthPrefixed(), $0.lengthPrefixed()) : .wake(waiter: $0.varint())

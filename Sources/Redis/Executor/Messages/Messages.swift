@@ -75,9 +75,10 @@ struct ListenerMessage: Sendable {
         case part(MessagePart)
     }
 
+    /// The database's name, as opposed to the number that SELECT chooses (`Request.database`).
     var database: String
     /// The listener's ID, which is random for each listener and process.
-    var sender: UInt64
+    var listenerID: UInt64
     /// The IDs of blocking commands whose clients have left.
     var cancelledWaiters: [UInt64]
     var body: Body
@@ -97,6 +98,7 @@ enum Activity: UInt8 {
 enum Event: Hashable, Sendable {
     /// A blocking command should run again.
     case wake(waiter: UInt64)
+    /// A published message or a keyspace event. The second value is its payload.
     case message(channel: Bytes, Bytes)
 
     /// Reports that keyspace events are missing. Waiters are numbered from 1, so a listener of an earlier release
@@ -115,6 +117,7 @@ struct PollReply: Sendable {
     /// The number of the session's events that precede `events`.
     var offset: UInt64
     var events: [Event]
+    /// The listeners that have polled this executor recently.
     var listeners: [ListenerAddress]
     /// Whether the session begins with all keyspace events after the poll's `resumesAfter`.
     var isResumed = false

@@ -66,6 +66,7 @@ package struct Request: Sendable {
     }
 
     package var body: Body
+    /// The numbered database that the client has chosen with SELECT.
     package var database: Int
     package var protocolVersion: ProtocolVersion
     /// Whether the client's token permits writes.
@@ -148,6 +149,7 @@ package enum Response: Hashable, Sendable {
     case reply(Bytes)
     /// The reply to a transaction in which SELECT has switched to another numbered database.
     case selected(Bytes, database: Int)
+    /// The response to `Request.Body.watch`: the version of each key, or `nil` if the key is absent.
     case versions([Version?])
     /// Part of the reply to an incremental command, which runs in several group commits. If `elements` is `nil`, the
     /// reply is an integer and `count` is added to it. Otherwise, `elements` holds `count` encoded elements of an

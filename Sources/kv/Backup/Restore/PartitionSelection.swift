@@ -11,7 +11,7 @@ struct PartitionSelection {
     ///   - text: numbers and ranges, as in `0-3,7`.
     ///   - partitionCount: the number of partitions in the target; `nil` if the target's release does not report that
     ///     number.
-    init(_ text: String, of partitionCount: Int?) throws(CommandFailure) {
+    init(_ text: String, partitionCount: Int?) throws(CommandFailure) {
         guard let partitionCount else {
             throw CommandFailure(.error, "--partitions needs cluster level 8; run `kv upgrade finish` first")
         }
@@ -28,5 +28,5 @@ struct PartitionSelection {
 
     var description: String { Wording.ranges(Array(selectedPartitions), separator: ",") }
 
-    var label: String { Wording.label(ofPartitions: Array(selectedPartitions)) }
+    var auditLabel: String { Wording.label(ofPartitions: Array(selectedPartitions)) }
 }

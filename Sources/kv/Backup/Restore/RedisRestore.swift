@@ -31,7 +31,7 @@ final class RedisRestore {
 
     /// Takes a record that exists in the target into account in `databases`. With `--replace`, call it for each Redis
     /// record of the target that the restore covers.
-    func add(stored record: RedisRecord) { databases[record.database, default: .init()].add(record) }
+    func add(targetRecord record: RedisRecord) { databases[record.database, default: .init()].add(record) }
 
     /// Whether the record belongs to a Redis database that is being restored without a pause. A client or the
     /// database's background cleanup may change such a record while the restore runs.
@@ -42,12 +42,12 @@ final class RedisRestore {
 
     /// Skips the databases that cannot be merged with the snapshot, so that they do not block the other keys.
     /// - Returns: a message for each skipped database.
-    func skipConflicts(of source: RestoreSource) async throws -> [String] {
+    func skipConflictingDatabases(of source: RestoreSource) async throws -> [String] {
         var messages: [String: String] = [:]
         for name in databases.keys where isFullyInScope(name) {
             let root: ImportEntry? = try await Self.fetchRoot(name, target)
-            if let record = root.flatMap(RedisRecord.init) { add(stored: record) }
-            guard databases[name]?.isCertainlyRedis == true, try await conflict(in: name, root: root) != nil else {
+            if let record = root.flatMap(RedisRecord.init) { add(targetRecord: record) }
+            guard databases[name]?.isCertainlyRedis == true, try await conflictError(in: name, root: root) != nil else {
                 continue
             }
             databases[name] = nil
@@ -67,7 +67,7 @@ final class RedisRestore {
             try await Self.fetchRoot($0, target)
         }
         for (name, root) in zip(names, roots) {
-            if let record = root.flatMap(RedisRecord.init) { add(stored: record) }
+            if let record = root.flatMap(RedisRecord.init) { add(targetRecord: record) }
             guard let database = databases[name] else { continue }
             if database.needsFullRestoreLevel, !target.hasFullRestoreLevel {
                 throw Self.restoreError(
@@ -83,13 +83,15 @@ final class RedisRestore {
             }
             guard database.isCertainlyRedis else { continue }
             if mode != .replace {
-                if let conflict = try await conflict(in: name, root: root) { throw conflict }
+                if let conflict = try await conflictError(in: name, root: root) { throw conflict }
             } else if !target.hasFullRestoreLevel {
                 throw Self.restoreError(
                     name, "replacing it needs cluster level \(RestoreTarget.fullRestoreLevel)",
                     "Upgrade all nodes and run `kv upgrade finish`")
             }
-            if let size = database.largestStructureRecord, let reason = try await target.rejectionReason(of: size) {
+            if let size = database.largestStructureRecord,
+                let reason = try await target.rejectionReason(forValueSize: size)
+            {
                 throw Self.restoreError(
                     name,
                     "the cluster rejects a part of a collection, \(ImportReport.quoted(size.key.bytes)): \(reason)",
@@ -119,7 +121,7 @@ final class RedisRestore {
         guard mode != .replace else { return }
         // Check for conflicts again, because clients may have written between `checkRestorable` and the pause.
         for (name, root) in zip(names, roots) {
-            guard let conflict = try await conflict(in: name, root: root) else { continue }
+            guard let conflict = try await conflictError(in: name, root: root) else { continue }
             for (name, root) in zip(names, roots) { _ = try await pause.end(name, root: root) }
             throw conflict
         }
@@ -144,13 +146,14 @@ final class RedisRestore {
             }
     }
 
+    /// Whether the prefix of the keys to restore covers all keys of the database.
     private func isFullyInScope(_ database: String) -> Bool { database.utf8.starts(with: survey.keyPrefix) }
 
     /// Returns an error if the target's database cannot be merged with the snapshot. Redis keys that are stored as a
     /// single record can be merged like ordinary keys. The root record and the records with the role `structure` must
     /// either be absent from the target or equal the snapshot's.
     /// - Parameter root: the database's root record in the target.
-    private func conflict(in name: String, root: ImportEntry?) async throws -> CommandFailure? {
+    private func conflictError(in name: String, root: ImportEntry?) async throws -> CommandFailure? {
         let remedy: String =
             "To return it to the snapshot, use --replace --prefix '\(name)'. To restore other keys, pass their --prefix"
         let existingRestoreID: UInt64? = root.flatMap { RedisRecord.restoreID(inRoot: $0.value) }

@@ -20,7 +20,7 @@ final class Restore {
     private let writer: RestoreWriter
     private let tokens: SnapshotTokens.Plan
     private var redis: RedisRestore?
-    private var skippedDatabases: [String] = []
+    private var skippedDatabaseMessages: [String] = []
     private var hasReportedOutcome: Bool = false
 
     /// - Parameter prefix: the prefix of the keys to restore.
@@ -54,8 +54,8 @@ final class Restore {
         Output.line(
             "\(keys) of cluster \(target.clusterName), from a snapshot of \(source.head.name) created \(created)")
         table.print()
-        var problems: [String] = skippedDatabases + tokens.preview()
-        if let size = survey.largestValue, let reason = try await target.rejectionReason(of: size) {
+        var problems: [String] = skippedDatabaseMessages + tokens.preview()
+        if let size = survey.largestValue, let reason = try await target.rejectionReason(forValueSize: size) {
             problems.append(
                 "the cluster would reject \(ImportReport.quoted(size.key.bytes)), the largest key: \(reason)")
         }
@@ -68,11 +68,11 @@ final class Restore {
     }
 
     /// Performs the restore.
-    /// - Parameter above: a ballot counter (the first component of a version). The target's new versions must exceed
-    ///   both this counter and the versions in the snapshot.
-    func run(above: UInt64?) async throws {
+    /// - Parameter aboveCounter: a ballot counter (the first component of a version). The target's new versions must
+    ///   exceed both this counter and the versions in the snapshot.
+    func run(aboveCounter: UInt64?) async throws {
         var floor = try RestoreFloor(
-            target, above: max(above ?? 0, source.head.counter ?? 0), isRequired: above != nil,
+            target, above: max(aboveCounter ?? 0, source.head.counter ?? 0), isRequired: aboveCounter != nil,
             auditQuery: survey.auditParameters)
         do {
             try await apply(&floor)
@@ -165,11 +165,13 @@ final class Restore {
         {
             Output.note("warning: the snapshot is not point-in-time, so large Redis collections in it can be corrupt")
         }
-        skippedDatabases = survey.incompleteDatabases.sorted().map {
+        skippedDatabaseMessages = survey.incompleteDatabases.sorted().map {
             "skipped \(RedisRestore.displayName($0)), because the snapshot was saved while it was being restored; restore it "
                 + "from another snapshot"
         }
-        if let redis, survey.expectsNewerWrites(mode) { skippedDatabases += try await redis.skipConflicts(of: source) }
+        if let redis, survey.expectsNewerWrites(mode) {
+            skippedDatabaseMessages += try await redis.skipConflictingDatabases(of: source)
+        }
     }
 
     private func finish() async throws {
@@ -187,11 +189,11 @@ final class Restore {
         // If a restore of lost partitions has skipped a Redis database, report the restore as interrupted instead of
         // failed, so that `kv status` keeps reminding the operator to restore the partitions.
         let failureOutcome: AuditRecord.Outcome =
-            survey.expectsNewerWrites(mode) && !skippedDatabases.isEmpty ? .interrupted : .failed
+            survey.expectsNewerWrites(mode) && !skippedDatabaseMessages.isEmpty ? .interrupted : .failed
         await reportOutcome(
-            counts.failure(mode, otherProblems: problems + skippedDatabases) == nil ? .ok : failureOutcome)
+            counts.failure(mode, otherProblems: problems + skippedDatabaseMessages) == nil ? .ok : failureOutcome)
         // Restore the tokens last, because that can revoke the token that runs the restore.
         problems += await tokens.apply()
-        if let failure = counts.failure(mode, otherProblems: problems + skippedDatabases) { throw failure }
+        if let failure = counts.failure(mode, otherProblems: problems + skippedDatabaseMessages) { throw failure }
     }
 }

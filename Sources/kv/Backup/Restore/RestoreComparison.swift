@@ -15,7 +15,7 @@ struct RestoreComparison {
         var keysToDelete: [RestoreTarget.KeyToDelete] = []
         var (same, different, extra): (Int, KeySample, KeySample) = (0, KeySample(), KeySample())
         try await scan { stored, comparison in
-            if mode == .replace, let record = RedisRecord(stored.entry) { redis?.add(stored: record) }
+            if mode == .replace, let record = RedisRecord(stored.entry) { redis?.add(targetRecord: record) }
             switch comparison {
             case .same: same += 1
             case .different: different.add(stored.entry.key)
@@ -51,7 +51,7 @@ struct RestoreComparison {
     /// Reads the keys back, and records in `counts` the keys that another client has changed.
     func verify(_ counts: inout RestoreCounts, source: RestoreSource) async throws {
         func report(_ entry: ImportEntry) {
-            counts.changedKeys.add(entry.key)
+            counts.concurrentlyChangedKeys.add(entry.key)
             if let record = RedisRecord(entry) { counts.corruptDatabases.insert(record.database) }
         }
         try await scan { stored, comparison in
@@ -59,7 +59,7 @@ struct RestoreComparison {
         }
         let now: UInt64 = WallClock.milliseconds()
         let missing: Int = survey.index.missingCount(now: now)
-        let total: Int = counts.changedKeys.count + missing
+        let total: Int = counts.concurrentlyChangedKeys.count + missing
         if missing > 0, source.canRewind {
             try source.rewind()
             while let frame = try source.next() {
@@ -68,7 +68,7 @@ struct RestoreComparison {
         }
         // The snapshot's index stores only hashes of keys. If the snapshot came from a pipe, it cannot be read again,
         // so the missing keys can be counted but not named.
-        counts.changedKeys.count = total
+        counts.concurrentlyChangedKeys.count = total
     }
 
     private func scan(_ visit: (RestoreTarget.StoredEntry, SnapshotIndex.Comparison) -> Void) async throws {

@@ -20,6 +20,7 @@ struct RestoreCounts {
     var alreadyPresent: Int = 0
     /// The number of keys that are deleted or expired in the snapshot.
     var deletedOrExpired: Int = 0
+    /// The number of keys that `--replace` has deleted from the target.
     var deleted: Int = 0
     var rejected: Int = 0
     /// The number of keys whose TTL was shortened to the limit of an older cluster.
@@ -27,7 +28,7 @@ struct RestoreCounts {
     /// The existing keys that were left unchanged although their value or TTL differs from the snapshot.
     var differingKeys = KeySample()
     /// The keys that did not match the snapshot when they were read back.
-    var changedKeys = KeySample()
+    var concurrentlyChangedKeys = KeySample()
     /// The Redis databases that must not be used in their current state.
     var corruptDatabases: Set<String> = []
 
@@ -39,13 +40,13 @@ struct RestoreCounts {
             + (rejected == 0 ? "" : ", \(rejected) rejected")
     }
 
-    /// Clears `differingKeys` and `changedKeys`, so that writes by other clients no longer count as a failure.
-    /// Otherwise, the failure message would advise the operator to overwrite those writes.
+    /// Clears `differingKeys` and `concurrentlyChangedKeys`, so that writes by other clients no longer count as a
+    /// failure. Otherwise, the failure message would advise the operator to overwrite those writes.
     /// - Returns: messages that name the affected keys.
     mutating func acceptNewerWrites() -> [String] {
         let samples: [(keys: KeySample, text: String)] = [
             (exchange(&differingKeys, with: KeySample()), "that already had another value or TTL"),
-            (exchange(&changedKeys, with: KeySample()), "that another client changed during the restore"),
+            (exchange(&concurrentlyChangedKeys, with: KeySample()), "that another client changed during the restore"),
         ]
         return samples.filter { $0.keys.count > 0 }.map {
             "kept \(counted($0.keys.count, "key")) \($0.text): \($0.keys)"
@@ -65,9 +66,9 @@ struct RestoreCounts {
                 "skipped \(counted(differingKeys.count, "existing key")) with a different value or TTL: \(differingKeys); "
                     + remedy)
         }
-        if changedKeys.count > 0 {
+        if concurrentlyChangedKeys.count > 0 {
             lines.append(
-                "another client changed \(counted(changedKeys.count, "key")) during the restore: \(changedKeys); stop other "
+                "another client changed \(counted(concurrentlyChangedKeys.count, "key")) during the restore: \(concurrentlyChangedKeys); stop other "
                     + "writers and run it again\(mode == .keep ? " with --overwrite" : "")")
         }
         if rejected > 0 {

@@ -13,7 +13,7 @@ struct RestoreFloor {
 
     private let target: RestoreTarget
     /// The cluster's backup capabilities; `nil` if it does not support version floors.
-    private let support: BackupSupport?
+    private let backupSupport: BackupSupport?
     private let originalClusterCounter: UInt64
     /// Query parameters that record in the audit trail which keys the restore covers.
     private let auditQuery: String
@@ -38,12 +38,12 @@ struct RestoreFloor {
         self.auditQuery = auditQuery.compactMap { name, value in value.map { "&\(name)=\($0.percentEncoded)" } }
             .joined()
         self.target = target
-        support = target.backupSupport
+        backupSupport = target.backupSupport
         self.originalClusterCounter = originalClusterCounter
-        guard support?.mayRaiseVersions != true else { return }
+        guard backupSupport?.mayRaiseVersions != true else { return }
         let message =
             "cannot raise versions above those of the original cluster, so old ETags and fencing tokens are unsafe; "
-            + (support == nil
+            + (backupSupport == nil
                 ? "upgrade this cluster and run `kv upgrade finish` before restoring"
                 : "restore with a token that has write permission for all keys")
         if isRequired { throw CommandFailure(.error, message) }
@@ -71,9 +71,9 @@ struct RestoreFloor {
     /// Raises the versions of every partition, because keys that are not in the snapshot, such as released locks, also
     /// had versions.
     private mutating func raiseAllPartitions(above highest: UInt64) async throws {
-        guard let support else { return }
-        guard support.mayRaiseVersions else { return await recordStart() }
-        let (counter, partitions): (UInt64, Int) = (max(highest, originalClusterCounter), support.partitions)
+        guard let backupSupport else { return }
+        guard backupSupport.mayRaiseVersions else { return await recordStart() }
+        let (counter, partitions): (UInt64, Int) = (max(highest, originalClusterCounter), backupSupport.partitions)
         guard let newFloor = VersionFloor.firstCounterAbove(counter, now: startedAt) else {
             throw CommandFailure(.error, "cannot raise versions above \(counter): the limit is about 2^61")
         }

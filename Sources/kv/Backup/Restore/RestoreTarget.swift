@@ -96,7 +96,7 @@ struct RestoreTarget: Sendable {
 
     /// Repeats a conditional operation on a key after temporary failures.
     func retrying<Response>(_ key: Key, _ attempt: () async throws -> Response) async throws -> Response {
-        try await WritePurpose.restoring.run(at: key, Retry(for: WritePurpose.restoring.retryTimeout)) {
+        try await WritePurpose.restoring.runWithRetries(key: key, Retry(for: WritePurpose.restoring.retryTimeout)) {
             do { return try await attempt() } catch let error as StoreError { throw CommandFailure(error) }
         }
     }
@@ -127,7 +127,7 @@ struct RestoreTarget: Sendable {
     /// Sends a put that passes through the cluster's checks, but never writes, because its version condition cannot be
     /// met.
     /// - Throws: the reason why a real put would fail.
-    private func probe(_ key: String, length: Int = 1) async throws(StoreError) {
+    private func probeWrite(_ key: String, length: Int = 1) async throws(StoreError) {
         let impossible = KVProtocols.Version(ballot: Ballot(counter: .max, node: NodeID(1)), sequence: .max)
         func send(through store: StoreClient) async throws(StoreError) {
             do { try await store.put(key, [UInt8](repeating: 0, count: length), .ifVersion(impossible)) } catch {
@@ -150,7 +150,7 @@ struct RestoreTarget: Sendable {
             let key = keys.first(where: { $0.partition(of: count).rawValue == partition })
         else { return nil }
         do throws(StoreError) {
-            try await probe(key.description)
+            try await probeWrite(key.description)
             return nil
         } catch {
             return CommandFailure(error).isDiskFull ? CommandFailure(error) : nil
@@ -159,14 +159,14 @@ struct RestoreTarget: Sendable {
 
     /// Throws if the key's partition keeps rejecting values for lack of space.
     func requireSpace(inPartitionOf key: Key) async throws {
-        try await retrying(key) { try await probe("\(key)/probe") }
+        try await retrying(key) { try await probeWrite("\(key)/probe") }
     }
 
     /// Returns the reason why the cluster rejects a value of this size, or `nil` if it accepts the size.
-    func rejectionReason(of size: SnapshotSurvey.ValueSize) async throws -> String? {
+    func rejectionReason(forValueSize size: SnapshotSurvey.ValueSize) async throws -> String? {
         try await retrying(size.key) {
             do throws(StoreError) {
-                try await probe(size.key.description, length: size.length)
+                try await probeWrite(size.key.description, length: size.length)
             } catch {
                 if error.kind == .invalid { return error.message }
                 // Ignore a lack of permission, because a dry run does not need write permission. Ignore a full disk

@@ -17,7 +17,7 @@ struct SnapshotIndex {
         /// Whether the record has the role `RedisRecord.Role.structure`.
         var isStructure: Bool
         var isIgnored = false
-        var lastScan: UInt32 = 0
+        var lastSeenInScan: UInt32 = 0
     }
 
     /// A key that expires within this time may already be gone, because the cluster's clock can be ahead.
@@ -44,7 +44,7 @@ struct SnapshotIndex {
 
     mutating func compare(_ stored: ImportEntry) -> Comparison {
         guard let index = itemsByKeyHash.index(forKey: stored.key.bytes.hashValue) else { return .extra }
-        itemsByKeyHash.values[index].lastScan = currentScan
+        itemsByKeyHash.values[index].lastSeenInScan = currentScan
         let item: Item = itemsByKeyHash.values[index]
         if item.isIgnored { return .ignored }
         let hasSameExpiry: Bool = ImportWriter.expiryMatches(
@@ -54,7 +54,7 @@ struct SnapshotIndex {
 
     /// The number of keys that the scan has not found. Unlike `missingCount`, it includes ignored keys and keys that
     /// are about to expire.
-    var unseenCount: Int { itemsByKeyHash.values.count { $0.lastScan != currentScan } }
+    var unseenCount: Int { itemsByKeyHash.values.count { $0.lastSeenInScan != currentScan } }
 
     func missingCount(now: UInt64) -> Int { itemsByKeyHash.values.count { isMissing($0, now: now) } }
     func isMissing(_ key: Key, now: UInt64) -> Bool {
@@ -62,7 +62,7 @@ struct SnapshotIndex {
     }
 
     private func isMissing(_ item: Item, now: UInt64) -> Bool {
-        item.lastScan != currentScan && !item.isIgnored
+        item.lastSeenInScan != currentScan && !item.isIgnored
             && (item.expiresAt == 0 || item.expiresAt > now + Self.clockToleranceMilliseconds)
     }
 

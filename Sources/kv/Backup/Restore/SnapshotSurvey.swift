@@ -48,7 +48,7 @@ final class SnapshotSurvey {
     /// The partitions and prefix that the restore covers, as parameters for the audit trail.
     var auditParameters: [(String, String?)] {
         [
-            ("partitions", partitions?.label),
+            ("partitions", partitions?.auditLabel),
             ("prefix", keyPrefix.isEmpty ? nil : String(decoding: keyPrefix, as: UTF8.self)),
         ]
     }
@@ -58,7 +58,9 @@ final class SnapshotSurvey {
     /// clients can write to them before and during the restore.
     func expectsNewerWrites(_ mode: RestoreMode) -> Bool { mode == .keep && partitions != nil }
 
-    private func isSelected(_ key: Key) -> Bool { key.hasPrefix(keyPrefix) && partitions?.contains(key) != false }
+    private func matchesPrefixAndPartitions(_ key: Key) -> Bool {
+        key.hasPrefix(keyPrefix) && partitions?.contains(key) != false
+    }
 
     /// The longest common prefix of the live keys to restore; `nil` if there are no such keys. Without `--replace`, the
     /// restore lists only this prefix in the target, because any token that may write all these keys may also list
@@ -93,7 +95,7 @@ final class SnapshotSurvey {
         let now: UInt64 = WallClock.milliseconds()
         for saved in frame {
             highestBallotCounter = max(highestBallotCounter, saved.record.version.ballot.counter)
-            guard isSelected(saved.key) else { continue }
+            guard matchesPrefixAndPartitions(saved.key) else { continue }
             recordCount += 1
             if saved.isLive(at: now) { add(ImportEntry(saved)) }
         }
@@ -101,7 +103,7 @@ final class SnapshotSurvey {
 
     /// Whether the restore is responsible for a record of the snapshot or of the target.
     func covers(_ entry: ImportEntry) -> Bool {
-        isSelected(entry.key) && !excludedDatabases.contains { entry.key.bytes.starts(with: $0.utf8) }
+        matchesPrefixAndPartitions(entry.key) && !excludedDatabases.contains { entry.key.bytes.starts(with: $0.utf8) }
     }
 
     private func add(_ entry: ImportEntry) {

@@ -18,14 +18,15 @@ struct RedisDatabases: Sendable {
         var isFound: Bool = false
         try await reader.scan(database + "!", limit: 100) { page in
             for name in page.keys.compactMap({ RedisRecordName($0.key) }) where !isFound {
-                isFound = name.section == .root ? try await root(of: database) != nil : name.isUnmistakablyInternal
+                isFound =
+                    name.section == .root ? try await rootRecord(of: database) != nil : name.isUnmistakablyInternal
             }
             return !isFound
         }
         return isFound
     }
 
-    func root(of database: String) async throws -> [UInt8]? {
+    func rootRecord(of database: String) async throws -> [UInt8]? {
         let value: [UInt8]? = try await reader.get(database + RedisRecordName.Section.root.rawValue)?.bytes
         return value.flatMap { RedisRecordValue.hasEnvelope($0) ? $0 : nil }
     }

@@ -4,11 +4,16 @@
 struct RedisRecordName: Hashable, Sendable {
     /// The kinds of internal records, by the text that follows `{NAME}` in their keys.
     enum Section: String, CaseIterable, Sendable {
+        /// Records that keep a retried command from being applied twice.
         case deduplication = "!d/"
+        /// The B-tree pages that hold the elements of large collections.
         case pages = "!p/"
+        /// Reclaim tasks, which make the leader delete records that are no longer needed.
         case tasks = "!r/"
+        /// The database's root record, which maps its numbered databases to key prefixes.
         case root = "!root"
         case scripts = "!s/"
+        /// The parts of writes that are too large for one transaction.
         case writeSets = "!w/"
     }
 
@@ -49,7 +54,7 @@ struct RedisRecordName: Hashable, Sendable {
     /// Whether the name has the hexadecimal IDs of an internal record, which no application would choose for its own
     /// keys.
     var isUnmistakablyInternal: Bool {
-        let lengths: [ClosedRange<Int>] =
+        let idFieldLengths: [ClosedRange<Int>] =
             switch section {
             case .deduplication: [9...16, 1...4]
             case .pages: [16...16, 1...16]
@@ -58,10 +63,10 @@ struct RedisRecordName: Hashable, Sendable {
             case .writeSets: [16...16, 1...8, 1...8]
             case .root, nil: []
             }
-        guard !lengths.isEmpty else { return false }
+        guard !idFieldLengths.isEmpty else { return false }
         let idFields: [ArraySlice<UInt8>] = idFields
-        return idFields.count == lengths.count
-            && zip(idFields, lengths).allSatisfy { $1 ~= $0.count && $0.allSatisfy(Self.isHexadecimal) }
+        return idFields.count == idFieldLengths.count
+            && zip(idFields, idFieldLengths).allSatisfy { $1 ~= $0.count && $0.allSatisfy(Self.isHexadecimal) }
     }
 
     /// The tree ID and page number, if this is the key of a page record, which holds part of a large collection's

@@ -27,12 +27,12 @@ struct RedisWriteGuard: Sendable {
     /// - Parameters:
     ///   - value: the new value. It must not be a large collection's head record (the record that links to the
     ///     collection's pages), because the copy would share those pages with the original.
-    ///   - replaces: whether the write can replace or delete the current value, or make it expire.
-    func checkWrite(_ key: String, value: [UInt8] = [], replaces: Bool = true) async throws {
+    ///   - mayDiscardValue: whether the write can replace or delete the current value, or make it expire.
+    func checkWrite(_ key: String, value: [UInt8] = [], mayDiscardValue: Bool = true) async throws {
         try await rejectInternalRecord(key)
         guard RedisRecordName(key)?.spacePrefix != nil else { return }
         let copiesLargeCollection: Bool = RedisRecordValue.treeID(ofHead: value) != nil
-        guard copiesLargeCollection || replaces else { return }
+        guard copiesLargeCollection || mayDiscardValue else { return }
         guard !copiesLargeCollection, try await fetchLargeCollectionHead(key) == nil else {
             throw CommandFailure(
                 .error,

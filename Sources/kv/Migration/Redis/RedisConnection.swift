@@ -64,8 +64,8 @@ struct RedisConnection: Sendable {
 
     func close() { channel.close(promise: nil) }
 
-    func call(_ command: RedisCommand, budget: Int = 1 << 20) async throws -> Reply {
-        try await call([command], budget: budget)[0]
+    func call(_ command: RedisCommand, replyBudget: Int = 1 << 20) async throws -> Reply {
+        try await call([command], replyBudget: replyBudget)[0]
     }
 
     /// Runs the commands atomically and returns their replies.
@@ -82,12 +82,12 @@ struct RedisConnection: Sendable {
     /// Sends the commands and returns a reply for each. If any reply is a `LOADING` or `ABORTED` error, which means
     /// that the command was not applied, all the commands are sent again. They must therefore be one write, one
     /// transaction or only reads.
-    /// - Parameter budget: the size limit of a reply, in bytes. A larger reply becomes
+    /// - Parameter replyBudget: the size limit of a reply, in bytes. A larger reply becomes
     ///   `RedisReplyParser.oversizedReply`.
-    func call(_ commands: [RedisCommand], budget: Int = 1 << 20) async throws -> [Reply] {
+    func call(_ commands: [RedisCommand], replyBudget: Int = 1 << 20) async throws -> [Reply] {
         let deadline = ContinuousClock.now + Self.retryTimeout
         while true {
-            let replies = try await send(commands, budget: budget)
+            let replies = try await send(commands, replyBudget: replyBudget)
             if replies.contains(where: { $0.errorCode == "UNCERTAIN" }) { throw OutcomeUnknown() }
             for case .error(let text) in replies {
                 let code = Reply.error(text).errorCode
@@ -102,12 +102,12 @@ struct RedisConnection: Sendable {
         }
     }
 
-    private func send(_ commands: [RedisCommand], budget: Int) async throws -> [Reply] {
+    private func send(_ commands: [RedisCommand], replyBudget: Int) async throws -> [Reply] {
         try Task.checkCancellation()
         var bytes = Bytes()
         for command in commands { Reply.array(command.map(Reply.bulk)).write(to: &bytes, as: .resp2) }
         let request = RedisPipeline.Request(
-            commands: ByteBuffer(bytes: bytes), commandCount: commands.count, budget: budget,
+            commands: ByteBuffer(bytes: bytes), commandCount: commands.count, budget: replyBudget,
             promise: channel.eventLoop.makePromise())
         channel.eventLoop.execute { [pipeline] in pipeline.value.send(request) }
         do { return try await request.promise.futureResult.get() } catch {
@@ -117,18 +117,19 @@ struct RedisConnection: Sendable {
 
     private func authenticate() async throws {
         // Send PING first, so that the password goes only to a Redis server.
-        let greeting: Reply
-        do { greeting = try await send([RedisCommand("PING")], budget: 1 << 20)[0] } catch let failure as CommandFailure
+        let pingReply: Reply
+        do { pingReply = try await send([RedisCommand("PING")], replyBudget: 1 << 20)[0] } catch let failure
+            as CommandFailure
         {
             throw CommandFailure(
                 .error, "\(failure.message); check the port, and use rediss:// only and always for TLS")
         }
         guard let password = url.password else {
-            guard greeting.errorCode == "NOAUTH" else { return }
+            guard pingReply.errorCode == "NOAUTH" else { return }
             throw CommandFailure(.error, "\(url) requires a password or token; see `kv import --help`")
         }
         let authCommand = ["AUTH", url.user, password].compactMap { $0.map { Bytes($0) } }
-        guard let code = try await send([authCommand], budget: 1 << 20)[0].errorCode else { return }
+        guard let code = try await send([authCommand], replyBudget: 1 << 20)[0].errorCode else { return }
         // Do not print the server's error, because it may quote the password.
         let cause = code == "WRONGPASS" ? "the user name, password or token is wrong" : "it may not use passwords"
         throw CommandFailure(.error, "cannot authenticate at \(url): \(cause)")

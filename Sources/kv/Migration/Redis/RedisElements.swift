@@ -50,15 +50,16 @@ struct RedisElements: Sendable {
 
     /// The command that reads the corresponding elements on another server.
     func lookupCommand(in key: Bytes) -> RedisCommand {
-        let names = elements.compactMap(\.first)
+        let identifiers = elements.compactMap(\.first)
         return switch type {
         case .string: RedisCommand("GET", key)
         case .list: RedisCommand("LRANGE", key, Bytes(decimal: offset), Bytes(decimal: offset + elements.count - 1))
-        case .set: RedisCommand("SMISMEMBER", key) + names
-        case .hash: RedisCommand("HMGET", key) + names
-        case .zset: RedisCommand("ZMSCORE", key) + names
+        case .set: RedisCommand("SMISMEMBER", key) + identifiers
+        case .hash: RedisCommand("HMGET", key) + identifiers
+        case .zset: RedisCommand("ZMSCORE", key) + identifiers
         case .stream:
-            RedisCommand("XRANGE", key, names.first ?? [], Bytes("+"), Bytes("COUNT"), Bytes(decimal: elements.count))
+            RedisCommand(
+                "XRANGE", key, identifiers.first ?? [], Bytes("+"), Bytes("COUNT"), Bytes(decimal: elements.count))
         }
     }
 

@@ -38,7 +38,7 @@ struct RedisGroupCopier: Sendable {
     /// source's stream may have any groups (`mayHaveGroups`).
     func unsupportedReason() async throws -> (cause: String, mayHaveGroups: Bool)? {
         let groups: Reply = try await source.call(
-            RedisCommand("XINFO", Bytes("GROUPS"), key), budget: Self.maximumReplyBytes)
+            RedisCommand("XINFO", Bytes("GROUPS"), key), replyBudget: Self.maximumReplyBytes)
         guard groups.errorCode == nil else { return ("the source rejects XINFO", true) }
         let probe: Reply = try await target.call(RedisCommand("XPENDING", RedisKeyCopier.temporaryKey(), Bytes("g")))
         guard probe.errorCode != "NOGROUP" else { return nil }
@@ -124,6 +124,7 @@ struct RedisGroupCopier: Sendable {
         return true
     }
 
+    /// Returns `[name, last delivered ID]` for each group.
     private func groupPositions(at server: RedisConnection) async throws -> [[Bytes]] {
         try await info(at: server, "GROUPS").items().map(Self.fields).map {
             [try Self.field("name", in: $0), try Self.field("last-delivered-id", in: $0)]
@@ -131,7 +132,8 @@ struct RedisGroupCopier: Sendable {
     }
 
     private func info(at server: RedisConnection, _ subject: String, _ arguments: Bytes...) async throws -> Reply {
-        try await server.call(RedisCommand("XINFO", Bytes(subject), key) + arguments, budget: Self.maximumReplyBytes)
+        try await server.call(
+            RedisCommand("XINFO", Bytes(subject), key) + arguments, replyBudget: Self.maximumReplyBytes)
     }
 
     /// Reads one page of pending entries. If `end` is given, requests one entry more than a full page, so that a
@@ -143,7 +145,7 @@ struct RedisGroupCopier: Sendable {
     {
         let count: Bytes = Bytes(decimal: RedisElements.maximumCount + (end == nil ? 0 : 1))
         let command: RedisCommand = RedisCommand("XPENDING", key, group, start, end ?? Bytes("+"), count)
-        return try await server.call(command, budget: Self.maximumReplyBytes).items().map(PendingEntry.init)
+        return try await server.call(command, replyBudget: Self.maximumReplyBytes).items().map(PendingEntry.init)
     }
 
     private func write(_ commands: [RedisCommand], to temporaryKey: Bytes) async throws {

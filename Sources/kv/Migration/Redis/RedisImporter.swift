@@ -38,6 +38,7 @@ struct RedisImporter {
         return Int(try reply.pair().1.bytes().integer(or: .notAnInteger))
     }
 
+    /// Returns how far the target's clock is ahead of this machine's, in milliseconds.
     private static func clockOffset(of target: RedisConnection) async throws -> Int64 {
         let (seconds, microseconds) = try await target.call(RedisCommand("TIME")).pair()
         guard let seconds = UInt32(try seconds.bytes().text), let microseconds = UInt32(try microseconds.bytes().text)
@@ -71,7 +72,7 @@ struct RedisImporter {
             if database > 0, selected.errorCode != nil { break }
             try selected.requireSuccess()
             let scan: RedisCommand = RedisCommand("SCAN", Bytes("0"), Bytes("COUNT"), Bytes("1"))
-            let (cursor, keys) = try await source.call(scan, budget: RedisValueReader.Budget.large.rawValue).pair()
+            let (cursor, keys) = try await source.call(scan, replyBudget: RedisValueReader.Budget.large.rawValue).pair()
             if try cursor.bytes() != Bytes("0") || !keys.items().isEmpty { found.append(database) }
         }
         return found
@@ -91,7 +92,8 @@ struct RedisImporter {
             var (cursor, runningCount) = (Bytes("0"), 0)
             repeat {
                 let scan = RedisCommand("SCAN", cursor, Bytes("COUNT"), Self.keysPerScan)
-                let (next, keys) = try await source.call(scan, budget: RedisValueReader.Budget.large.rawValue).pair()
+                let (next, keys) = try await source.call(scan, replyBudget: RedisValueReader.Budget.large.rawValue)
+                    .pair()
                 cursor = try next.bytes()
                 for key in try keys.items().map({ try $0.bytes() }) {
                     if runningCount < Self.maximumConcurrentCopies {
@@ -133,9 +135,9 @@ struct RedisImporter {
     /// Waits for one of the concurrent copies and reports its result. If the value exceeded the small budget, copies it
     /// again with the large budget, and reports that result instead.
     private func finishNextCopy(_ copies: inout Copies, _ database: Int) async throws {
-        guard let small = try await copies.next() else { return }
-        let key = small.key
-        let result = if let result = small.result { result } else { try await copier.copy(key, budget: .large) }
+        guard let smallCopy = try await copies.next() else { return }
+        let key = smallCopy.key
+        let result = if let result = smallCopy.result { result } else { try await copier.copy(key, budget: .large) }
         var name: String { ImportReport.quoted(key) + (database == 0 ? "" : " in database \(database)") }
         if let warning = result.warning { report.warn(name, warning) }
         var outcome = ImportOutcome()
@@ -143,7 +145,7 @@ struct RedisImporter {
         case .written: outcome.writtenCount = 1
         case .alreadyPresent: outcome.alreadyPresentCount = 1
         case .expired: outcome.expiredCount = 1
-        case .different: outcome.conflictingKeys = [name]
+        case .conflicting: outcome.conflictingKeys = [name]
         case .failed(let reason): outcome.failures = ["\(name): \(reason)"]
         case .omitted: break
         }

@@ -8,8 +8,10 @@ import KVSystem
 /// an unknown outcome, the key is compared again and gets a new temporary name; no write is blindly resent.
 struct RedisKeyCopier: Sendable {
     struct Result: Sendable {
+        /// What happened to a key. `conflicting`: the target has another value, and the import does not overwrite.
+        /// `omitted`: the key is an empty stream that cannot be imported, as `warning` explains.
         enum Status: Sendable {
-            case written, alreadyPresent, different, expired, omitted
+            case written, alreadyPresent, conflicting, expired, omitted
             case failed(String)
         }
 
@@ -27,7 +29,7 @@ struct RedisKeyCopier: Sendable {
         let reader: RedisValueReader
         /// The copier for the key's consumer groups. Set only for a stream, and only if both servers support copying
         /// groups.
-        var groups: RedisGroupCopier?
+        var groupCopier: RedisGroupCopier?
     }
 
     /// Thrown when another client has changed the key on the source or the target.
@@ -62,8 +64,8 @@ struct RedisKeyCopier: Sendable {
     /// - Throws: `RedisValueReader.OverBudget` if `budget` is `.small` and the value exceeds it. Any other error stops
     ///   the import.
     func copy(_ key: Bytes, budget: RedisValueReader.Budget) async throws -> Result {
-        guard key.count <= CommandLimits.keyBytes else {
-            return Result(status: .failed("the key exceeds the limit of \(CommandLimits.keyBytes) bytes"))
+        guard key.count <= CommandLimits.maximumKeyBytes else {
+            return Result(status: .failed("the key exceeds the limit of \(CommandLimits.maximumKeyBytes) bytes"))
         }
         var readsWholeList: Bool = false
         for attempt in 1...Self.maximumAttempts {
@@ -101,8 +103,8 @@ struct RedisKeyCopier: Sendable {
             key: key, type: type, expiresAt: ttl < 0 ? nil : overflows ? .max : sum, length: length, reader: reader)
         var warning: String?
         if type == .stream {
-            let groups: RedisGroupCopier = RedisGroupCopier(source: source, target: target, key: key)
-            if let unsupportedReason = try await groups.unsupportedReason() {
+            let groupCopier: RedisGroupCopier = RedisGroupCopier(source: source, target: target, key: key)
+            if let unsupportedReason = try await groupCopier.unsupportedReason() {
                 guard sourceKey.length > 0 else {
                     return Result(
                         status: .omitted, warning: "an empty stream is not imported: \(unsupportedReason.cause)")
@@ -111,7 +113,7 @@ struct RedisKeyCopier: Sendable {
                     warning = "consumer groups are not imported: \(unsupportedReason.cause)"
                 }
             } else {
-                sourceKey.groups = groups
+                sourceKey.groupCopier = groupCopier
             }
         }
         return Result(status: try await copy(sourceKey, budget: budget), warning: warning)
@@ -130,7 +132,7 @@ struct RedisKeyCopier: Sendable {
             {
                 return .alreadyPresent
             }
-            guard overwrites else { return .different }
+            guard overwrites else { return .conflicting }
         }
         guard isDryRun else {
             return sourceKey.type == .string ? try await writeString(sourceKey) : try await writeCollection(sourceKey)
@@ -150,12 +152,12 @@ struct RedisKeyCopier: Sendable {
         while let chunk = try await reader.next() {
             guard
                 try chunk.matches(
-                    await target.call(chunk.lookupCommand(in: sourceKey.key), budget: 2 * budget.rawValue))
+                    await target.call(chunk.lookupCommand(in: sourceKey.key), replyBudget: 2 * budget.rawValue))
             else {
                 return false
             }
         }
-        return try await sourceKey.groups?.matchesTarget() ?? true
+        return try await sourceKey.groupCopier?.matchesTarget() ?? true
     }
 
     private func hasExpired(_ sourceKey: SourceKey) -> Bool { sourceKey.expiresAt.map { $0 <= targetNow } ?? false }
@@ -177,8 +179,8 @@ struct RedisKeyCopier: Sendable {
     private func writeCollection(_ sourceKey: SourceKey) async throws -> Result.Status {
         let temporary = Self.temporaryKey()
         do {
-            try await fill(temporary, from: sourceKey)
-            try await sourceKey.groups?.copy(to: temporary, length: sourceKey.length)
+            try await fillTemporaryKey(temporary, from: sourceKey)
+            try await sourceKey.groupCopier?.copy(to: temporary, length: sourceKey.length)
             return try await renameIntoPlace(temporary, as: sourceKey)
         } catch  where !(error is CommandFailure) {
             try await target.call(RedisCommand("DEL", temporary)).requireSuccess()
@@ -186,7 +188,7 @@ struct RedisKeyCopier: Sendable {
         }
     }
 
-    private func fill(_ temporary: Bytes, from sourceKey: SourceKey) async throws {
+    private func fillTemporaryKey(_ temporary: Bytes, from sourceKey: SourceKey) async throws {
         var reader = sourceKey.reader
         var length: Int64 = 0
         while let chunk = try await reader.next() {
@@ -207,7 +209,7 @@ struct RedisKeyCopier: Sendable {
     }
 
     private func renameIntoPlace(_ temporary: Bytes, as sourceKey: SourceKey) async throws -> Result.Status {
-        guard sourceKey.length > 0 || sourceKey.groups != nil else { throw ConcurrentChange() }
+        guard sourceKey.length > 0 || sourceKey.groupCopier != nil else { throw ConcurrentChange() }
         let replies = try await target.transaction([
             sourceKey.expiresAt.map { RedisCommand("PEXPIREAT", temporary, Bytes(decimal: $0)) }
                 ?? RedisCommand("PERSIST", temporary),

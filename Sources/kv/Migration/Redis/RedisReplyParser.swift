@@ -17,6 +17,7 @@ struct RedisReplyParser {
     /// The approximate memory overhead of an item, in addition to its content.
     private static let itemOverheadBytes = 64
 
+    /// The arrays that are still being parsed, outermost first. `missing` is the number of items yet to be read.
     private var openArrays: [(items: [Reply], missing: Int)] = []
     /// The unread length of the current bulk string, including its line terminator.
     private var remainingBulkBytes: Int?

@@ -24,9 +24,9 @@ struct RedisValueReader {
     /// The number of elements read so far. `bytesRead` is their total size in bytes.
     private(set) var elementsRead = 0
     private(set) var bytesRead: Int = 0
-    private var replyCount: Int = 0
+    private var pagesRead: Int = 0
     private var listDigest: Hasher = Hasher()
-    private var chunks: [RedisElements] = []
+    private var pendingChunks: [RedisElements] = []
 
     /// Creates a reader for the value of `key`.
     /// - Parameter valueLimit: the size of the largest string or element that the target accepts, in bytes.
@@ -43,12 +43,12 @@ struct RedisValueReader {
     /// - Returns: `false` if the list is too large for that.
     mutating func readWholeList() async throws -> Bool {
         let command: RedisCommand = RedisCommand("LRANGE", key, Bytes("0"), Bytes("-1"))
-        let reply: Reply = try await source.call(command, budget: budget.rawValue)
+        let reply: Reply = try await source.call(command, replyBudget: budget.rawValue)
         guard reply != RedisReplyParser.oversizedReply else {
             guard budget == .large else { throw OverBudget() }
             return false
         }
-        try add(try reply.items().map { [try $0.bytes()] })
+        try acceptPage(try reply.items().map { [try $0.bytes()] })
         cursor = nil
         return true
     }
@@ -57,7 +57,7 @@ struct RedisValueReader {
     /// reading it again. Lists are read by index, so a concurrent pop or trim can shift elements from a later page to
     /// an earlier page without changing the length.
     func stillMatchesSource() async throws -> Bool {
-        guard type == .list, replyCount > 1 else { return true }
+        guard type == .list, pagesRead > 1 else { return true }
         var secondReader: RedisValueReader = RedisValueReader(
             source, key: key, type: type, budget: budget, valueLimit: valueLimit)
         while try await secondReader.next() != nil {}
@@ -65,32 +65,32 @@ struct RedisValueReader {
     }
 
     /// Returns the next chunk, which is never empty, or `nil` at the end. A chunk is a part of a page that is small
-    /// enough to write at once. An element of a set, hash or sorted set may be returned twice.
+    /// enough to write with one command. An element of a set, hash or sorted set may be returned twice.
     mutating func next() async throws -> RedisElements? {
-        while chunks.isEmpty, let cursor {
-            let reply = try await source.call(command(at: cursor), budget: budget.rawValue)
+        while pendingChunks.isEmpty, let cursor {
+            let reply = try await source.call(command(at: cursor), replyBudget: budget.rawValue)
             guard reply != RedisReplyParser.oversizedReply else {
                 guard budget == .large else { throw OverBudget() }
                 guard elementsPerPage > 1, type != .string else { throw valueTooLargeError }
                 elementsPerPage = max(1, elementsPerPage / 8)
                 continue
             }
-            try add(try elements(in: reply))
+            try acceptPage(try elements(in: reply))
         }
-        return chunks.popLast()
+        return pendingChunks.popLast()
     }
 
-    private mutating func add(_ elements: [[Bytes]]) throws {
+    private mutating func acceptPage(_ elements: [[Bytes]]) throws {
         let page = RedisElements(type: type, elements: elements, offset: elementsRead)
         guard page.elements.joined().allSatisfy({ $0.count <= valueLimit }) else { throw valueTooLargeError }
-        (elementsRead, bytesRead, replyCount) = (elementsRead + elements.count, bytesRead + page.size, replyCount + 1)
+        (elementsRead, bytesRead, pagesRead) = (elementsRead + elements.count, bytesRead + page.size, pagesRead + 1)
         if type == .list {
             for element in elements.joined() {
                 listDigest.combine(element.count)
                 element.withUnsafeBytes { listDigest.combine(bytes: $0) }
             }
         }
-        chunks = page.chunks.reversed()
+        pendingChunks = page.chunks.reversed()
         let fittingCount = RedisElements.maximumBytes * page.elements.count / max(1, page.size)
         elementsPerPage = max(1, min(fittingCount, 8 * elementsPerPage, RedisElements.maximumCount))
     }

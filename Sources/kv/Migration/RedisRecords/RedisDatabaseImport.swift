@@ -9,10 +9,12 @@ import KVProtocols
 /// and a tree of pages, stored as internal records. The records are therefore written only if none is missing, and only
 /// into a database that has no other records.
 final class RedisDatabaseImport {
+    /// The database's key prefix, `{NAME}`.
     private let database: String
     private let internalRecords: EntrySpool = EntrySpool()
     /// The records of the Redis keys themselves, including the head records of collections.
     private let keyRecords: EntrySpool = EntrySpool()
+    /// The internal records that tell a Redis listener to free pages that are no longer used.
     private let reclaimTasks: EntrySpool = EntrySpool()
     private var recordDigests: Set<Int> = []
     /// The checksum of each tree, by tree ID: the sum of the shares that `RedisRecordValue.linkChecksum` returns for
@@ -63,7 +65,7 @@ final class RedisDatabaseImport {
     /// Returns the key of a record that the cluster has in this database but the input does not. An interrupted import
     /// leaves no such record, so running the import again passes this check.
     private func findRecordNotInInput(_ reader: KeyReader) async throws -> String? {
-        try await Retry(for: .seconds(30)).run(explanation: { $0 }) {
+        try await Retry(for: .seconds(30)).run(timeoutMessage: { $0 }) {
             var found: String?
             try await reader.scan(database, [("values", "true")]) { page in
                 found = page.keys.first(where: isMissingFromInput)?.key

@@ -18,7 +18,7 @@ struct RedisImportGuard: ImportSource {
 
     /// The maximum number of hash tags to look up as possible Redis databases. An input with more tags is assumed to
     /// use them for an application's own keys, and a request for each tag would slow the import down.
-    private static let maximumInspections: Int = 1_000
+    private static let maximumDatabaseLookups: Int = 1_000
 
     private(set) var source: ExportReader
     private let databases: RedisDatabases
@@ -65,14 +65,14 @@ struct RedisImportGuard: ImportSource {
     /// already has.
     private mutating func isIndependent(_ entry: ImportEntry, _ name: RedisRecordName) async throws -> Bool {
         switch name.section {
-        case .root: try await inspect(name.database).root == entry.value
+        case .root: try await targetDatabase(name.database).root == entry.value
         case nil: RedisRecordValue.treeID(ofHead: entry.value) == nil
         default: false
         }
     }
 
     private mutating func rejectionReason(for entry: ImportEntry, _ name: RedisRecordName) async throws -> String? {
-        let database: TargetDatabase = try await inspect(name.database)
+        let database: TargetDatabase = try await targetDatabase(name.database)
         if database.root != nil, !RedisRecordValue.isVisible(name, root: database.root) {
             return "Redis clients would not see it, because FLUSHDB or FLUSHALL has changed the prefixes of the "
                 + "database. Import from a redis:// URL, or run `kv del --prefix '\(name.database)'` first"
@@ -85,13 +85,13 @@ struct RedisImportGuard: ImportSource {
         return "it would replace a large Redis collection without freeing its pages. Delete that with `kv del` first"
     }
 
-    private mutating func inspect(_ database: String) async throws -> TargetDatabase {
+    private mutating func targetDatabase(_ database: String) async throws -> TargetDatabase {
         if let cached = targetDatabases[database] { return cached }
-        guard targetDatabases.count < Self.maximumInspections else { return TargetDatabase() }
+        guard targetDatabases.count < Self.maximumDatabaseLookups else { return TargetDatabase() }
         let found: TargetDatabase = try await retrying { [databases, overwrites] in
             do {
                 return TargetDatabase(
-                    root: try await databases.root(of: database),
+                    root: try await databases.rootRecord(of: database),
                     hasPages: overwrites ? try await databases.hasCollectionPages(database) : false)
             } catch let failure as CommandFailure where failure.httpStatus == 403 {
                 // A token for a key prefix longer than `{NAME}` cannot read the database's records. In that case,
@@ -104,6 +104,6 @@ struct RedisImportGuard: ImportSource {
     }
 
     private func retrying<Value>(_ body: () async throws -> Value) async throws -> Value {
-        try await Retry(for: .seconds(30)).run(explanation: { $0 }, body)
+        try await Retry(for: .seconds(30)).run(timeoutMessage: { $0 }, body)
     }
 }

@@ -54,7 +54,7 @@ struct RedisRecordExport {
             client: reader.client, target: reader.target, prefix: name.database,
             temporaryDirectory: temporaryDirectory, retry: Retry(for: .seconds(30)))
         let partition: PartitionID = Key(unchecked: Array(name.database.utf8)).partition(of: support.partitions)
-        let backupPages: PageSpool = try await Retry(for: .seconds(120)).run(explanation: { $0 }) {
+        let backupPages: PageSpool = try await Retry(for: .seconds(120)).run(timeoutMessage: { $0 }) {
             let backupPages: PageSpool = try await download.fetch(Int(partition.rawValue)) { _ in }.pages
             try Self.requireNoWriteSet(in: backupPages, of: name.database)
             return backupPages

@@ -17,7 +17,7 @@ final class RedisHost: ClientHost {
     private(set) lazy var client = DatabaseClient(
         host: self,
         settings: DatabaseClient.Settings(
-            database: Self.database, sender: 1, address: "n:3", timeout: 5_000, maximumValueBytes: 1 << 20))
+            database: Self.database, listenerID: 1, address: "n:3", timeout: 5_000, maximumValueBytes: 1 << 20))
     private let cluster: Cluster
     private let partition: PartitionID
     private let replies = Replies()

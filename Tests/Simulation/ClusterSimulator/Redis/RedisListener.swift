@@ -23,7 +23,7 @@ final class RedisListener: ClientHost, @unchecked Sendable {
         self.time = time
         partition = RedisScenario.layout.rootKey.partition(of: partitions)
         let settings = DatabaseClient.Settings(
-            database: RedisScenario.database, sender: time.random.next(), address: "\(process.name):4",
+            database: RedisScenario.database, listenerID: time.random.next(), address: "\(process.name):4",
             timeout: scenario.timeout, maximumValueBytes: 1 << 20)
         client = DatabaseClient(host: self, settings: settings)
         schedule(after: 0)

@@ -158,8 +158,10 @@ private final class UnreliableHost: ApplicationHost, PartitionReader {
         }
     }
 
-    func keys(prefix: [UInt8], after: Key?, limit: Int, liveAt wall: UInt64) throws -> (keys: [Key], reach: Key?)? {
+    func keys(prefix: [UInt8], after: Key?, limit: Int, liveAt wallTime: UInt64) throws -> (
+        keys: [Key], resumeAfter: Key?
+    )? {
         if isJobCancelled { throw CancellationError() }
-        return try base.reader.keys(prefix: prefix, after: after, limit: limit, liveAt: wall)
+        return try base.reader.keys(prefix: prefix, after: after, limit: limit, liveAt: wallTime)
     }
 }

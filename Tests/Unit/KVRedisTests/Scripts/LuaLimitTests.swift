@@ -144,7 +144,7 @@ import Testing
                 return keys.map { _ in nil }
             }
 
-            func scan(prefix: Bytes, after: Key?, limit: Int) -> (keys: [Key], reach: Key?) { ([], nil) }
+            func scan(prefix: Bytes, after: Key?, limit: Int) -> (keys: [Key], resumeAfter: Key?) { ([], nil) }
         }
         let redis = MemoryDatabase.withLua()
         let records = RecordSet(source: Source(), now: 1, limits: redis.limits)

@@ -142,7 +142,8 @@ import Testing
             _ = try context.call(CommandTable.resolve(arguments[0]), arguments[0])
             #expect(try context.call(CommandTable.resolve(arguments[1]), arguments[1]) == .null)
             #expect(
-                context.database == 0 && context.version == .resp2 && context.hasWritePermission && context.isStandalone
+                context.database == 0 && context.version == .resp2 && context.hasWritePermission
+                    && context.isOutsideTransactionOrScript
             )
             #expect(context.pendingWait == nil)
         }

@@ -17,7 +17,7 @@ final class MemberSet {
     static func store(_ members: [Bytes], at key: Bytes, event: String, _ context: CommandContext) throws {
         let collection = TreeCollection(replacing: key, as: .set, context)
         for member in members { try collection.tree().append(member) }
-        try collection.saveResult(event: event)
+        try collection.saveStoreCommandResult(event: event)
     }
 
     private var tree: Tree { collection.tree() }
@@ -47,8 +47,8 @@ final class MemberSet {
     /// Adds the member, and returns whether it is new.
     @discardableResult
     func insert(_ member: Bytes) throws -> Bool {
-        try keyspace.checkLength(member.count)
-        guard try tree.add(member) else { return false }
+        try keyspace.checkValueLength(member.count)
+        guard try tree.insertIfAbsent(member) else { return false }
         isChanged = true
         return true
     }
@@ -68,7 +68,7 @@ final class MemberSet {
         guard collection.prefersRebuild(removing: ranks.count) else {
             let popped = try ranks.map { rank in
                 let member = try tree.item(at: rank).key
-                try keyspace.budget.holdForCommand(element: member)
+                try keyspace.budget.chargeCommandMemory(element: member)
                 return member
             }
             for rank in try keyspace.budget.sorted(ranks, length: { _ in 0 }, by: >) { try tree.remove(at: rank) }

@@ -35,7 +35,7 @@ enum SetAlgebra {
                 try context.budget.spend(Work.lookup + member.count)
                 guard seen.insert(member).inserted else { return true }
                 try context.budget.spend(Work.edit)
-                try context.budget.holdForCommand(element: member)
+                try context.budget.chargeCommandMemory(element: member)
                 members.append(member)
                 return true
             }
@@ -70,7 +70,7 @@ enum SetAlgebra {
         var common: [Bytes] = []
         try smallest.forEach { member in
             guard try sets[1...].allSatisfy({ try $0.contains(member) }) else { return true }
-            try context.budget.holdForCommand(element: member)
+            try context.budget.chargeCommandMemory(element: member)
             common.append(member)
             return common.count != limit
         }

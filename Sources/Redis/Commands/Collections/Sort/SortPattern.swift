@@ -40,7 +40,7 @@ struct SortLookup {
         case .constant: return nil
         case .key(let prefix, let suffix, let field):
             let keyLength = prefix.count + element.count + suffix.count
-            guard keyLength <= CommandLimits.keyBytes else { return nil }
+            guard keyLength <= CommandLimits.maximumKeyBytes else { return nil }
             let key = prefix + element + suffix
             let entry = try context.get(key)
             try chargeBytes(keyLength + (field?.count ?? 0) + (entry?.payload.count ?? 0))
@@ -50,7 +50,7 @@ struct SortLookup {
                 try TreeCollection(key, entry: entry, context).tree().get(field)
             }
             try chargeBytes(value?.count ?? 0)
-            try context.budget.holdForCommand(Footprint.of(value ?? []))
+            try context.budget.chargeCommandMemory(Footprint.of(value ?? []))
             return value
         }
     }

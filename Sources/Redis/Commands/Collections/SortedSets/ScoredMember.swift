@@ -32,7 +32,7 @@ enum ScoreCoding {
     static func bytes(_ code: UInt64, followedBy member: Bytes = []) -> Bytes {
         var bytes = Bytes()
         bytes.reserveCapacity(length + member.count)
-        bytes.appendFixed(code)
+        bytes.appendFixed64(code)
         bytes += member
         return bytes
     }
@@ -40,7 +40,7 @@ enum ScoreCoding {
     /// Decodes the score at the start of `bytes`. Returns `nil` if they are too short or encode NaN.
     static func score(in bytes: Bytes) -> Double? {
         var reader = ByteReader(bytes)
-        guard let code = try? reader.fixed() else { return nil }
+        guard let code = try? reader.fixed64() else { return nil }
         let score = Double(bitPattern: code & signBit == 0 ? ~code : code ^ signBit)
         return score.isNaN ? nil : score
     }

@@ -32,7 +32,7 @@ final class SortedSet {
     static func store(_ elements: [ScoredMember], at key: Bytes, event: String, _ context: CommandContext) throws {
         let set = SortedSet(key, TreeCollection(replacing: key, as: .zset, context), context)
         try set.fill(with: elements)
-        try set.collection.saveResult(event: event)
+        try set.collection.saveStoreCommandResult(event: event)
     }
 
     // MARK: Reading
@@ -48,13 +48,13 @@ final class SortedSet {
     }
 
     /// The number of elements whose score is less than `score`, or with `orEqual`, at most `score`.
-    func count(below score: Double, orEqual: Bool) throws -> Int {
+    func count(belowScore score: Double, orEqual: Bool) throws -> Int {
         try tree(.score).search(ScoreCoding.bytes(ScoreCoding.code(of: score) + (orEqual ? 1 : 0))).rank
     }
 
     /// The number of members that sort before `member`. With `orEqual`, the count includes `member` if it is in the
     /// set.
-    func count(before member: Bytes, orEqual: Bool) throws -> Int {
+    func count(belowMember member: Bytes, orEqual: Bool) throws -> Int {
         let (rank, isFound) = try tree(.member).search(member)
         return rank + (isFound && orEqual ? 1 : 0)
     }
@@ -62,7 +62,7 @@ final class SortedSet {
     func elements(in ranks: Range<Int>, by order: Order) throws -> [ScoredMember] {
         var elements: [ScoredMember] = []
         try forEach(in: ranks, by: order) { element in
-            try keyspace.budget.holdForCommand(element: element.member)
+            try keyspace.budget.chargeCommandMemory(element: element.member)
             elements.append(element)
             return true
         }
@@ -95,10 +95,10 @@ final class SortedSet {
     /// Adds the element, or updates its member's score.
     /// - Parameter old: the member's current score, or `nil` if the member is new.
     func put(_ element: ScoredMember, replacing old: Double?) throws {
-        try keyspace.checkLength(element.member.count)
+        try keyspace.checkValueLength(element.member.count)
         if let old { try removeExisting(ScoredMember(member: element.member, score: old), from: .score) }
         try tree(.member).upsert(element.member, element.scoreBytes)
-        guard try tree(.score).add(element.scoreKey) else { throw CommandError.corrupt(key) }
+        guard try tree(.score).insertIfAbsent(element.scoreKey) else { throw CommandError.corrupt(key) }
         isChanged = true
     }
 

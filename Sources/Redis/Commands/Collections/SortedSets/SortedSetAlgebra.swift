@@ -146,7 +146,7 @@ enum SortedSetAlgebra {
                     guard let score = try input.score(of: element.member) else { return true }
                     element.score = aggregate.combine(element.score, score)
                 }
-                try budget.holdForCommand(element: element.member)
+                try budget.chargeCommandMemory(element: element.member)
                 common.append(element)
                 return common.count != limit
             }
@@ -162,7 +162,7 @@ enum SortedSetAlgebra {
                         elements[index].score = aggregate.combine(elements[index].score, element.score)
                     } else {
                         try budget.spend(2 * Work.edit)
-                        try budget.holdForCommand(element: element.member)
+                        try budget.chargeCommandMemory(element: element.member)
                         indices[element.member] = elements.count
                         elements.append(element)
                     }
@@ -175,7 +175,7 @@ enum SortedSetAlgebra {
         private mutating func difference() throws -> [ScoredMember] {
             var elements: [ScoredMember] = []
             try inputs[0].forEach { [budget] element in
-                try budget.holdForCommand(element: element.member)
+                try budget.chargeCommandMemory(element: element.member)
                 elements.append(element)
                 return true
             }
@@ -187,14 +187,16 @@ enum SortedSetAlgebra {
                     for element in elements {
                         try chargeVisit(element.member)
                         if try input.score(of: element.member) != nil, excluded.insert(element.member).inserted {
-                            try budget.holdForCommand(Footprint.elementReferences)
+                            try budget.chargeCommandMemory(Footprint.elementReferences)
                         }
                     }
                     continue
                 }
                 try input.forEach { element in
                     try chargeVisit(element.member)
-                    if excluded.insert(element.member).inserted { try budget.holdForCommand(element: element.member) }
+                    if excluded.insert(element.member).inserted {
+                        try budget.chargeCommandMemory(element: element.member)
+                    }
                     return true
                 }
             }

@@ -42,7 +42,7 @@ enum SortedSetPops {
             guard rest.isEmpty else { throw CommandError.syntax }
         }
 
-        func run(on key: Bytes, _ context: CommandContext) throws -> Reply {
+        func popAndReply(from key: Bytes, _ context: CommandContext) throws -> Reply {
             let elements = try popAndSave(count, from: key, at: end, context)
             return .array([.bulk(key), .array(elements.map { .array($0.replies) })])
         }
@@ -68,26 +68,28 @@ enum SortedSetPops {
     }
 
     private static func multiPop(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
-        let pop = try MultiPopArguments(arguments, from: 1)
-        guard let key = try pop.keys.first(where: { try context.get($0, as: .zset) != nil }) else { return .nullArray }
-        return try pop.run(on: key, context)
+        let request = try MultiPopArguments(arguments, from: 1)
+        guard let key = try request.keys.first(where: { try context.get($0, as: .zset) != nil }) else {
+            return .nullArray
+        }
+        return try request.popAndReply(from: key, context)
     }
 
     private static func blockingPop(_ arguments: [Bytes], _ context: CommandContext, _ end: End) throws -> Reply {
         let timeout = try context.parseTimeout(seconds: arguments[arguments.count - 1])
         let keys = Array(arguments.dropFirst().dropLast())
-        guard let key = try keys.first(where: { try context.isReady($0, as: .zset) }) else {
+        guard let key = try keys.first(where: { try context.isReadyToPop($0, as: .zset) }) else {
             return context.wait(for: keys, type: .zset, timeout: timeout, otherwise: .nullArray)
         }
         return .array([.bulk(key)] + (try popAndSave(1, from: key, at: end, context)).flatMap(\.replies))
     }
 
     private static func blockingMultiPop(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
-        let pop = try MultiPopArguments(arguments, from: 2)
+        let request = try MultiPopArguments(arguments, from: 2)
         let timeout = try context.parseTimeout(seconds: arguments[1])
-        guard let key = try pop.keys.first(where: { try context.isReady($0, as: .zset) }) else {
-            return context.wait(for: pop.keys, type: .zset, timeout: timeout, otherwise: .nullArray)
+        guard let key = try request.keys.first(where: { try context.isReadyToPop($0, as: .zset) }) else {
+            return context.wait(for: request.keys, type: .zset, timeout: timeout, otherwise: .nullArray)
         }
-        return try pop.run(on: key, context)
+        return try request.popAndReply(from: key, context)
     }
 }

@@ -38,7 +38,8 @@ enum SortedSetRange {
             switch self {
             case .lowest: 0
             case .highest: set.count
-            case .member(let member, let isExclusive): try set.count(before: member, orEqual: isExclusive != isUpper)
+            case .member(let member, let isExclusive):
+                try set.count(belowMember: member, orEqual: isExclusive != isUpper)
             }
         }
     }
@@ -70,8 +71,8 @@ enum SortedSetRange {
             start = Int(max(first < 0 ? first + count : first, 0))
             end = Int(min(last < 0 ? last + count : last, count - 1) + 1)
         case .score(let lower, let upper):
-            start = try set.count(below: lower.score, orEqual: lower.isExclusive)
-            end = try set.count(below: upper.score, orEqual: !upper.isExclusive)
+            start = try set.count(belowScore: lower.score, orEqual: lower.isExclusive)
+            end = try set.count(belowScore: upper.score, orEqual: !upper.isExclusive)
         case .lex(let lower, let upper):
             (start, end) = (try lower.rank(in: set, isUpper: false), try upper.rank(in: set, isUpper: true))
         }

@@ -39,32 +39,34 @@ final class ConsumerGroup {
 
     /// Opens an existing group. Returns `nil` if the stream has no such group.
     convenience init?(_ name: Bytes, of stream: EntryStream) throws {
-        guard let stored = try stream.groupTree.tree.get(GroupTree.groupPrefix + name) else { return nil }
+        guard let stored = try stream.groupTree.tree.get(GroupTree.groupNamePrefix + name) else { return nil }
         try self.init(name, stored: stored, of: stream)
     }
 
     /// Creates a group, which is not stored until `setPosition` is called.
     init(creating name: Bytes, of stream: EntryStream) throws {
-        try stream.groupTree.tree.store.keyspace.checkLength(name.count)
+        try stream.groupTree.tree.store.keyspace.checkValueLength(name.count)
         self.stream = stream
         self.name = name
         number = stream.allocateNumber()
     }
 
     private init(_ name: Bytes, stored: Bytes, of stream: EntryStream) throws {
-        let fields: (number: Int, lastID: StreamID, read: UInt64) = try stream.groupTree.tree.store.decode(stored) {
+        let fields: (number: Int, lastID: StreamID, readPlusOne: UInt64) = try stream.groupTree.tree.store.decode(
+            stored
+        ) {
             (try $0.count(), try StreamID(&$0), try $0.varint())
         }
         self.stream = stream
         self.name = name
         number = fields.number
         lastDeliveredID = fields.lastID
-        entriesRead = fields.read == 0 ? nil : Int64(bitPattern: fields.read - 1)
+        entriesRead = fields.readPlusOne == 0 ? nil : Int64(bitPattern: fields.readPlusOne - 1)
     }
 
     /// The stream's groups, sorted by name.
     static func all(of stream: EntryStream) throws -> [ConsumerGroup] {
-        try stream.groupTree.tree.items(in: stream.groupTree.ranks(under: GroupTree.groupPrefix)).map {
+        try stream.groupTree.tree.items(in: stream.groupTree.ranks(under: GroupTree.groupNamePrefix)).map {
             try ConsumerGroup(Array($0.key.dropFirst()), stored: $0.value, of: stream)
         }
     }
@@ -74,19 +76,20 @@ final class ConsumerGroup {
         try lastDeliveredID.next.map { try stream.ranks(from: $0, through: .max) } ?? 0..<0
     }
 
+    /// Stores the group with this last delivered ID and this count of entries read.
     func setPosition(to id: StreamID, entriesRead: Int64?) throws {
         (lastDeliveredID, self.entriesRead) = (id, entriesRead)
         var value: Bytes = []
         value.appendCount(number)
         value += id.stored
         value.appendVarint(entriesRead.map { UInt64(bitPattern: $0) &+ 1 } ?? 0)
-        try put(GroupTree.groupPrefix + name, value)
+        try put(GroupTree.groupNamePrefix + name, value)
     }
 
     /// Removes the group in O(log n). Its consumers and pending entries become unreachable, because their keys begin
     /// with the group's number. They are removed incrementally.
     func destroy() throws {
-        try tree.remove(GroupTree.groupPrefix + name)
+        try tree.remove(GroupTree.groupNamePrefix + name)
         stream.discardItems(ofGroup: number)
     }
 
@@ -109,7 +112,7 @@ final class ConsumerGroup {
     func name(ofConsumer number: Int) throws -> Bytes {
         if let name = consumerNames[number] { return name }
         guard let name = try tree.get(prefix(.consumerName, number)) else { throw tree.store.corruptionError }
-        try tree.store.budget.holdForCommand(element: name)
+        try tree.store.budget.chargeCommandMemory(element: name)
         consumerNames[number] = name
         return name
     }
@@ -117,7 +120,7 @@ final class ConsumerGroup {
     /// Returns the consumer, and creates it if it does not exist.
     func findOrCreateConsumer(_ name: Bytes, _ context: CommandContext) throws -> Consumer {
         if let consumer = try consumer(named: name) { return consumer }
-        try tree.store.keyspace.checkLength(name.count)
+        try tree.store.keyspace.checkValueLength(name.count)
         let consumer: Consumer = Consumer(name: name, number: stream.allocateNumber(), seenAt: context.now)
         try put(prefix(.consumerName, consumer.number), name)
         try store(consumer)
@@ -191,7 +194,7 @@ final class ConsumerGroup {
     }
 
     func pendingEntries(in ranks: Range<Int>) throws -> [PendingEntry] {
-        try tree.store.budget.holdForCommand(ranks.count * 2 * MemoryLayout<PendingEntry>.stride)
+        try tree.store.budget.chargeCommandMemory(ranks.count * 2 * MemoryLayout<PendingEntry>.stride)
         var found: [PendingEntry] = []
         try forEachPending(in: ranks) {
             found.append($0)
@@ -210,7 +213,7 @@ final class ConsumerGroup {
         let id: Bytes = entry.id.stored
         if old?.consumerNumber != entry.consumerNumber {
             if let old { try tree.remove(prefix(.pendingByConsumer, old.consumerNumber) + id) }
-            try tree.add(prefix(.pendingByConsumer, entry.consumerNumber) + id)
+            try tree.insertIfAbsent(prefix(.pendingByConsumer, entry.consumerNumber) + id)
         }
         var value: Bytes = []
         value.appendCount(entry.consumerNumber)
@@ -238,6 +241,7 @@ final class ConsumerGroup {
         GroupTree.prefix(group: number, kind, consumer: consumer)
     }
 
+    /// Returns the entry ID at the end of a pending entry's key.
     private func id(in key: Bytes) throws -> StreamID {
         try tree.store.decode(key, after: max(key.count - 16, 0)) { try StreamID(&$0) }
     }

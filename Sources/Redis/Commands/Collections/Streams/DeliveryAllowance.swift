@@ -19,7 +19,7 @@ struct DeliveryAllowance {
         let size: (values: Int, bytes: Int) = reply.size
         let total: Int = admittedBytes + size.bytes + size.values * Self.framingBytesPerValue
         guard admittedCount == 0 || remainingEntries > 0 && total <= Self.maximumBytes else { return false }
-        try budget.holdForCommand(size.bytes + size.values * (Footprint.array + Footprint.elementReferences))
+        try budget.chargeCommandMemory(size.bytes + size.values * (Footprint.array + Footprint.elementReferences))
         (admittedCount, admittedBytes) = (admittedCount + 1, total)
         return true
     }

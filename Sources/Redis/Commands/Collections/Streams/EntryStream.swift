@@ -95,8 +95,8 @@ final class EntryStream {
 
     private func reply(_ id: StreamID, stored: Bytes) throws -> Reply {
         var reader = ByteReader(stored)
-        var header = reader
-        try keyspace.budget.spend(Work.edit + 2 * Work.perValue * ((try? header.length()) ?? 0))
+        var countReader = reader
+        try keyspace.budget.spend(Work.edit + 2 * Work.perValue * ((try? countReader.length()) ?? 0))
         guard let fields = try? reader.list({ try $0.lengthPrefixed() }) else { throw CommandError.corrupt(key) }
         return .array([.bulk(id.text), .array(fields.map(Reply.bulk))])
     }
@@ -109,7 +109,7 @@ final class EntryStream {
         var value = Bytes()
         value.appendCount(fields.count)
         for field in fields {
-            try keyspace.checkLength(value.count + field.count)
+            try keyspace.checkValueLength(value.count + field.count)
             value.appendLengthPrefixed(field)
         }
         try tree.append(id.stored, value)
@@ -123,14 +123,15 @@ final class EntryStream {
         return true
     }
 
-    func removeOldest(_ number: Int) throws {
-        guard number > 0 else { return }
+    func removeOldest(_ entryCount: Int) throws {
+        guard entryCount > 0 else { return }
         isChanged = true
         // If a rebuild is cheaper than the removal, rebuild both trees here. `Tree` rebuilds automatically only if the
         // collection has a single tree.
-        guard collection.roots.count > 1, collection.prefersRebuild(removing: number), groupTree.tree.count < number
-        else { return try tree.remove(ranks: 0..<number) }
-        let entries: [TreeItem] = try tree.items(in: number..<max(number, count))
+        guard collection.roots.count > 1, collection.prefersRebuild(removing: entryCount),
+            groupTree.tree.count < entryCount
+        else { return try tree.remove(ranks: 0..<entryCount) }
+        let entries: [TreeItem] = try tree.items(in: entryCount..<max(entryCount, count))
         let groups: [TreeItem] = try groupTree.tree.items(in: groupTree.tree.ranks)
         collection.removeAll()
         try tree.append(contentsOf: entries)

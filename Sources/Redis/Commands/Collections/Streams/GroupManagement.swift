@@ -46,12 +46,13 @@ enum GroupManagement {
             let group: ConsumerGroup = try .open(arguments[3], of: stream)
             reply = .count(try group.consumer(named: arguments[4]).map(group.remove) ?? 0)
         }
-        let hasEvent: Bool = stream.isChanged && subcommand != "createconsumer"
+        let shouldNotify: Bool = stream.isChanged && subcommand != "createconsumer"
         try stream.save()
-        if hasEvent { context.notify(.stream, "xgroup-" + subcommand, arguments[2]) }
+        if shouldNotify { context.notify(.stream, "xgroup-" + subcommand, arguments[2]) }
         return reply
     }
 
+    /// Returns whether MKSTREAM is present, and the value of ENTRIESREAD (`nil` if it is absent or -1).
     private static func parseOptions(_ arguments: [Bytes], allowsMakeStream: Bool) throws -> (Bool, Int64?) {
         var (rest, mayCreate, entriesRead): (ArraySlice<Bytes>, Bool, Int64) = (arguments.dropFirst(5), false, -1)
         while let option = rest.popFirst()?.keyword {

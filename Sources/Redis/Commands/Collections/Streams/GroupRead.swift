@@ -1,5 +1,6 @@
 /// The XREADGROUP command, which delivers new stream entries to a group's consumer, or redelivers its pending entries.
 struct GroupRead {
+    /// The `.removal` flag lets consumers read even on a full disk. The command removes no entries.
     static let command: Command = Command("xreadgroup", -7, [.removal, .blocking], keys: .streams) {
         arguments, context in
         var read: GroupRead = try GroupRead(arguments, context)

@@ -16,13 +16,15 @@ struct GroupTree {
         case pendingByConsumer = 3
     }
 
-    static let groupPrefix: Bytes = [0]
+    /// Precedes a group's name in the group's own key.
+    static let groupNamePrefix: Bytes = [0]
     /// The maximum number of items that one call of `sweep` removes. Removing an item may delete a separate record. Any
     /// command that changes the stream may sweep, so these deletes must fit that command's limit on written records.
     private static let itemsPerSweep: Int = 1_000
 
     let tree: Tree
 
+    /// The prefix of the keys of a group's consumers and pending entries. `group` and `consumer` are internal numbers.
     static func prefix(group: Int, _ kind: Kind? = nil, consumer: Int? = nil) -> Bytes {
         var prefix: Bytes = []
         prefix.appendCount(group)
@@ -52,6 +54,7 @@ struct GroupTree {
         return start < end ? start..<end : 0..<0
     }
 
+    /// The exclusive upper bound of the keys that begin with `prefix`.
     private static func end(of prefix: Bytes) -> Bytes { prefix.dropLast() + prefix.suffix(1).map { $0 &+ 1 } }
 }
 

@@ -46,7 +46,7 @@ enum PendingCommands {
         var found: [ConsumerGroup.PendingEntry] = []
         try group.forEachPending(in: group.pendingRanks(of: consumer, from: lower, through: upper)) { entry in
             guard entry.idleTime(now: context.now) >= minimumIdleTime else { return true }
-            try context.budget.holdForCommand(2 * MemoryLayout<ConsumerGroup.PendingEntry>.stride)
+            try context.budget.chargeCommandMemory(2 * MemoryLayout<ConsumerGroup.PendingEntry>.stride)
             found.append(entry)
             return found.count < limit
         }

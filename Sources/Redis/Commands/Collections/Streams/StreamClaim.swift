@@ -13,6 +13,7 @@ struct StreamClaim {
     private var deliveryCountOverride: UInt64?
     private var returnsOnlyIDs: Bool = false
     private var isForced: Bool = false
+    /// The LASTID option of XCLAIM, which advances the group's last delivered ID if that is lower.
     private var lastID: StreamID = .min
 
     private init(_ arguments: [Bytes], now: UInt64) throws {
@@ -44,7 +45,7 @@ struct StreamClaim {
             }
             guard old.map(claim.isIdle) ?? claim.isForced else { continue }
             let reply: Reply = try claim.reply(for: id, in: group.stream)
-            try context.budget.holdForCommand(
+            try context.budget.chargeCommandMemory(
                 reply.size.bytes + reply.size.values * (Footprint.array + Footprint.elementReferences))
             try claim.transfer(id, from: old, to: consumer, in: group)
             claimed.append(reply)

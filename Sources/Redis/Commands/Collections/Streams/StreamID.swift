@@ -27,8 +27,8 @@ struct StreamID: Comparable {
     /// permanent.
     var stored: Bytes {
         var bytes = Bytes()
-        bytes.appendFixed(milliseconds)
-        bytes.appendFixed(sequence)
+        bytes.appendFixed64(milliseconds)
+        bytes.appendFixed64(sequence)
         return bytes
     }
 }
@@ -38,7 +38,7 @@ extension StreamID {
     /// - Throws: `MalformedBytes`.
     init(stored: Bytes) throws {
         var reader = ByteReader(stored)
-        self.init(milliseconds: try reader.fixed(), sequence: try reader.fixed())
+        self.init(milliseconds: try reader.fixed64(), sequence: try reader.fixed64())
         guard reader.remaining == 0 else { throw MalformedBytes() }
     }
 

@@ -57,7 +57,7 @@ struct StreamInfo {
         let entry: (Int) throws -> Reply = { try stream.count == 0 ? .null : stream.entry(stream.id(at: $0)) ?? .null }
         return Self.mapReply(
             counterFields + [
-                ("groups", .count(try stream.groupTree.ranks(under: GroupTree.groupPrefix).count)),
+                ("groups", .count(try stream.groupTree.ranks(under: GroupTree.groupNamePrefix).count)),
                 ("first-entry", try entry(0)), ("last-entry", try entry(stream.count - 1)),
             ])
     }

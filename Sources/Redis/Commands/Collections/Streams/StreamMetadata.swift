@@ -54,6 +54,6 @@ extension StreamID {
     /// Reads an ID in its stored form.
     /// - Throws: `MalformedBytes`.
     init(_ reader: inout ByteReader) throws {
-        self.init(milliseconds: try reader.fixed(), sequence: try reader.fixed())
+        self.init(milliseconds: try reader.fixed64(), sequence: try reader.fixed64())
     }
 }

@@ -39,12 +39,12 @@ struct StreamTrim {
     }
 
     /// Throws if the combination of options is invalid.
-    /// - Parameter isRequired: whether MAXLEN or MINID must be present.
-    func validate(isRequired: Bool) throws {
+    /// - Parameter requiresThreshold: whether MAXLEN or MINID must be present.
+    func validate(requiresThreshold: Bool) throws {
         if threshold == nil, limit ?? 0 > 0 {
             throw CommandError("syntax error, LIMIT cannot be used without specifying a trimming strategy")
         }
-        if threshold == nil, isRequired {
+        if threshold == nil, requiresThreshold {
             throw CommandError("syntax error, XTRIM must be called with a trimming strategy")
         }
         if limit != nil, !isApproximate {
@@ -70,16 +70,16 @@ struct StreamTrim {
     /// entries and the limits.
     private func approximateTrimCount(within excess: Int, of stream: EntryStream) throws -> Int {
         let limit = limit == 0 ? .max : limit ?? Self.approximateLimit.entries
-        var (complete, seen) = ((entries: 0, bytes: 0), (entries: 0, bytes: 0))
+        var (inWholeBlocks, seen) = ((entries: 0, bytes: 0), (entries: 0, bytes: 0))
         try stream.forEachSize(in: 0..<min(excess, limit)) { size in
             seen = (seen.entries + 1, seen.bytes + size)
-            let isFull =
-                seen.entries - complete.entries == Self.blockSize.entries
-                || seen.bytes - complete.bytes >= Self.blockSize.bytes
-            if isFull || seen.entries == stream.count { complete = seen }
-            return complete.bytes < Self.approximateLimit.bytes
+            let isBlockFull =
+                seen.entries - inWholeBlocks.entries == Self.blockSize.entries
+                || seen.bytes - inWholeBlocks.bytes >= Self.blockSize.bytes
+            if isBlockFull || seen.entries == stream.count { inWholeBlocks = seen }
+            return inWholeBlocks.bytes < Self.approximateLimit.bytes
         }
-        return complete.entries
+        return inWholeBlocks.entries
     }
 
     private static func parseCount(_ argument: Bytes, of option: String) throws -> Int {

@@ -19,7 +19,7 @@ extension Tree {
         try store.appendField(key, isKey: true, to: &cell)
         try store.appendField(value, isKey: false, to: &cell)
         try store.budget.spend(Work.edit)
-        try store.budget.holdForCommand(2 * (cell.count + MemoryLayout<Int>.stride))
+        try store.budget.chargeCommandMemory(2 * (cell.count + MemoryLayout<Int>.stride))
         path.leaf.insert(cell, at: path.index)
         try rebalance(path, splitPoint: splitPoint, hasShrunk: false)
     }
@@ -29,7 +29,7 @@ extension Tree {
         let size = path.leaf.size
         var field = Bytes()
         try store.appendField(value, isKey: false, to: &field, replacing: path.leaf.value(at: path.index))
-        path.leaf.replaceTail(at: path.index, with: field)
+        path.leaf.replaceValueOrLink(at: path.index, with: field)
         try rebalance(path, splitPoint: .middle, hasShrunk: path.leaf.size < size)
     }
 
@@ -81,9 +81,9 @@ extension Tree {
         case .afterFirst: return 1
         case .beforeLast: return node.cellCount - 1
         case .middle:
-            let (margin, middle) = (node.isLeaf ? 1 : 2, node.offsets[0] + node.size / 2)
-            let candidates = margin...node.cellCount - margin
-            return candidates.min { abs(node.offsets[$0] - middle) < abs(node.offsets[$1] - middle) } ?? margin
+            let (minimumCells, middle) = (node.isLeaf ? 1 : 2, node.offsets[0] + node.size / 2)
+            let candidates = minimumCells...node.cellCount - minimumCells
+            return candidates.min { abs(node.offsets[$0] - middle) < abs(node.offsets[$1] - middle) } ?? minimumCells
         }
     }
 
@@ -144,13 +144,15 @@ extension Tree {
         guard index < parent.cellCount, let node = parent.children[index].node,
             node.size < store.maximumNodeBytes / 3 || (!node.isLeaf && node.cellCount == 1)
         else { return }
-        if index > 0, try merge(index - 1, of: parent) { return try mergeIfUnderfull(index - 1, of: parent) }
-        if index + 1 < parent.cellCount, try merge(index, of: parent) { try mergeIfUnderfull(index, of: parent) }
+        if index > 0, try mergeWithNext(index - 1, of: parent) { return try mergeIfUnderfull(index - 1, of: parent) }
+        if index + 1 < parent.cellCount, try mergeWithNext(index, of: parent) {
+            try mergeIfUnderfull(index, of: parent)
+        }
     }
 
     /// Merges a child with its right sibling, unless the result would soon be split again. Returns whether it merged
     /// them.
-    private func merge(_ index: Int, of parent: TreeNode) throws -> Bool {
+    private func mergeWithNext(_ index: Int, of parent: TreeNode) throws -> Bool {
         let (left, right) = (try store.child(index, of: parent), try store.child(index + 1, of: parent))
         let leftCellCount = left.cellCount
         guard

@@ -23,15 +23,15 @@ extension Tree {
 
     /// Returns random items for HRANDFIELD, SRANDMEMBER or ZRANDMEMBER. If `requestedCount` is positive, it returns at
     /// most that many distinct items. If it is negative, it returns exactly `-requestedCount` items, which may repeat.
-    /// - Throws: `CommandAbort` if the reply would exceed `CommandLimits.replyBytes`.
-    func randomItems(_ requestedCount: Int64, _ parts: Parts = .both) throws -> [TreeItem] {
+    /// - Throws: `CommandAbort` if the reply would exceed `CommandLimits.maximumReplyBytes`.
+    func randomItems(_ requestedCount: Int64, _ parts: Parts = .keysAndValues) throws -> [TreeItem] {
         guard count > 0 else { return [] }
         let number =
             requestedCount < 0 ? Int(clamping: requestedCount.magnitude) : min(Int(clamping: requestedCount), count)
         var replyBudget = ReplyBudget()
         try replyBudget.addElements(number)
         try store.budget.spend(number * Work.lookup)
-        try store.budget.holdForCommand(number * Footprint.elementReferences)
+        try store.budget.chargeCommandMemory(number * Footprint.elementReferences)
         var cache: [Int: TreeItem] = [:]
         let keyspace = store.keyspace
         let chosenRanks =
@@ -41,7 +41,7 @@ extension Tree {
             let cached = cache[rank]
             let item = try cached ?? item(at: rank, parts)
             if cached == nil {
-                try store.budget.holdForCommand(
+                try store.budget.chargeCommandMemory(
                     item.memoryBytes + (requestedCount < 0 ? Footprint.elementReferences : 0))
             }
             if requestedCount < 0 { cache[rank] = item }
@@ -55,7 +55,7 @@ extension Tree {
     func distinctRandomRanks(_ number: Int) throws -> [Int] {
         let number = min(max(number, 0), count)
         try store.budget.spend(number * Work.lookup)
-        try store.budget.holdForCommand(number * Footprint.elementReferences)
+        try store.budget.chargeCommandMemory(number * Footprint.elementReferences)
         var moved: [Int: Int] = [:]
         let keyspace = store.keyspace
         return (0..<number).map { position in
@@ -67,24 +67,24 @@ extension Tree {
     }
 }
 
-/// Rejects a reply, before it is built, if it would exceed `CommandLimits.replyBytes`. This is for replies that may
-/// contain the same stored element many times.
+/// Rejects a reply, before it is built, if it would exceed `CommandLimits.maximumReplyBytes`. This is for replies that
+/// may contain the same stored element many times.
 struct ReplyBudget {
     /// The bytes charged for each element: its framing, and a share of the memory that it occupies until the reply is
     /// encoded.
     private static let elementBytes = 32
 
-    private var remaining = CommandLimits.replyBytes
+    private var remaining = CommandLimits.maximumReplyBytes
 
     mutating func addElements(_ count: Int) throws {
-        try addBytes(min(count, CommandLimits.replyBytes) * Self.elementBytes)
+        try addBytes(min(count, CommandLimits.maximumReplyBytes) * Self.elementBytes)
     }
 
     mutating func addBytes(_ count: Int) throws {
         remaining -= count
         guard remaining >= 0 else {
             throw CommandAbort(
-                CommandError("value is out of range: the reply would exceed \(CommandLimits.replyBytes) bytes"))
+                CommandError("value is out of range: the reply would exceed \(CommandLimits.maximumReplyBytes) bytes"))
         }
     }
 }

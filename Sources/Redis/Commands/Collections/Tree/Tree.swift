@@ -12,18 +12,19 @@ struct TreeItem: Hashable {
 /// A keyed tree is ordered bytewise by unique keys. A list has empty keys and is accessed only by rank.
 ///
 /// An operation on one item reads O(log n) pages. Any operation throws `CommandError.corrupt` for a missing or invalid
-/// page. Callers check the length of new elements with `Keyspace.checkLength`. A key may exceed that limit by a few
-/// bytes, for example to hold a score in addition to the element.
+/// page. Callers check the length of new elements with `Keyspace.checkValueLength`. A key may exceed that limit by a
+/// few bytes, for example to hold a score in addition to the element.
 struct Tree {
     /// The parts of items to read. An omitted part is returned empty, which avoids reading the separate record of a
     /// long key or value.
     enum Parts {
         case keys
         case values
-        case both
+        case keysAndValues
     }
 
     let collection: TreeCollection
+    /// Which of the collection's trees this is.
     let index: Int
 
     var root: TreeNode { collection.roots[index] }
@@ -71,7 +72,7 @@ struct Tree {
 
     /// Adds the key unless it exists. Returns whether it was added.
     @discardableResult
-    func add(_ key: Bytes, _ value: Bytes = []) throws -> Bool {
+    func insertIfAbsent(_ key: Bytes, _ value: Bytes = []) throws -> Bool {
         let (path, isFound) = try path(to: key)
         if !isFound { try insert(key, value, at: path) }
         return !isFound
@@ -89,7 +90,7 @@ struct Tree {
 
     /// Returns the item at `rank`.
     /// - Throws: `CommandError.corrupt` unless the rank exists.
-    func item(at rank: Int, _ parts: Parts = .both) throws -> TreeItem {
+    func item(at rank: Int, _ parts: Parts = .keysAndValues) throws -> TreeItem {
         guard ranks.contains(rank) else { throw store.corruptionError }
         let path = try path(toRank: rank)
         return try item(path.index, of: path.leaf, parts)
@@ -149,20 +150,20 @@ struct Tree {
     /// grow as the iteration continues, so an early exit reads few of them. `body` must charge the budget for the
     /// items that it retains.
     func forEach(
-        in range: Range<Int>, reversed: Bool = false, _ parts: Parts = .both, _ body: (TreeItem) throws -> Bool
+        in range: Range<Int>, reversed: Bool = false, _ parts: Parts = .keysAndValues, _ body: (TreeItem) throws -> Bool
     ) throws {
         var walk = TreeWalk(store: store, reversed: reversed, prefetching: parts)
         try walk.visit(root, range.clamped(to: ranks)) { leaf, index, _ in try body(try item(index, of: leaf, parts)) }
     }
 
     /// The items in the range. With `reversed`, the item with the highest rank comes first.
-    func items(in range: Range<Int>, reversed: Bool = false, _ parts: Parts = .both) throws -> [TreeItem] {
+    func items(in range: Range<Int>, reversed: Bool = false, _ parts: Parts = .keysAndValues) throws -> [TreeItem] {
         let (budget, itemCount) = (store.budget, range.clamped(to: ranks).count)
-        try budget.holdForCommand(itemCount * Footprint.elementReferences)
+        try budget.chargeCommandMemory(itemCount * Footprint.elementReferences)
         var items: [TreeItem] = []
         items.reserveCapacity(itemCount)
         try forEach(in: range, reversed: reversed, parts) { item in
-            try budget.holdForCommand(item.memoryBytes)
+            try budget.chargeCommandMemory(item.memoryBytes)
             items.append(item)
             return true
         }
@@ -173,7 +174,8 @@ struct Tree {
     func reply(_ kind: AggregateReply.Kind, in range: Range<Int>, _ parts: Parts, _ context: CommandContext) throws
         -> Reply
     {
-        var reply = try AggregateReply(kind, count: range.clamped(to: ranks).count * (parts == .both ? 2 : 1), context)
+        var reply = try AggregateReply(
+            kind, count: range.clamped(to: ranks).count * (parts == .keysAndValues ? 2 : 1), context)
         try forEach(in: range, parts) { item in
             if parts != .values { try reply.append(.bulk(item.key)) }
             if parts != .keys { try reply.append(.bulk(item.value)) }
@@ -189,7 +191,7 @@ struct Tree {
         try walk.visit(root, range.clamped(to: ranks)) { [store] leaf, index, rank in
             let storedValue = leaf.value(at: index)
             if storedValue.length == value.count, try store.compare(value, with: storedValue, in: leaf) == 0 {
-                try store.budget.holdForCommand(Footprint.elementReferences)
+                try store.budget.chargeCommandMemory(Footprint.elementReferences)
                 found.append(rank)
             }
             return found.count < limit

@@ -54,7 +54,7 @@ final class TreeCollection {
         }
         guard reader.remaining == 0, count == entry.count else { throw CommandError.corrupt(key) }
         // The entry and the roots each hold a copy of the head's bytes.
-        try store.budget.holdForCommand(2 * entry.payload.count)
+        try store.budget.chargeCommandMemory(2 * entry.payload.count)
         for root in roots { try store.charge(decoded: root) }
     }
 
@@ -81,7 +81,7 @@ final class TreeCollection {
             payload.appendCount(root.size + 1)
             root.encode(to: &payload)
         }
-        (entry.payload, entry.count, entry.treeID, entry.pageCount) = (payload, count, store.id, store.pageCount)
+        (entry.payload, entry.count, entry.treeID, entry.pageCount) = (payload, count, store.treeID, store.pageCount)
         try store.keyspace.put(store.redisKey, entry, in: database)
         while let id = discardedTreeIDs.popLast() { try store.keyspace.schedule(ReclaimTask(.tree, id: id)) }
     }
@@ -94,7 +94,7 @@ final class TreeCollection {
 
     /// Saves the result of a command such as SUNIONSTORE, which replaces the key's value, and emits `event`. An empty
     /// result instead deletes an existing key, and emits only `del`.
-    func saveResult(event: String) throws {
+    func saveStoreCommandResult(event: String) throws {
         guard try count > 0 || store.keyspace.contains(store.redisKey, in: database) else { return }
         try save()
         notify(count > 0 ? event : nil)
@@ -110,7 +110,9 @@ final class TreeCollection {
     /// Empties every tree in O(1), and keeps the metadata and the expiry. New pages get a new tree ID, and the old
     /// pages are reclaimed in the background.
     func removeAll() {
-        if store.pageCount > 0, store.id != entry.treeID || entry.pageCount == 0 { discardedTreeIDs.append(store.id) }
+        if store.pageCount > 0, store.treeID != entry.treeID || entry.pageCount == 0 {
+            discardedTreeIDs.append(store.treeID)
+        }
         store = TreeStore(redisKey: store.redisKey, keyspace: store.keyspace)
         roots = roots.map { _ in TreeNode(height: 0) }
     }

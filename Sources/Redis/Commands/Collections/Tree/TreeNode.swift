@@ -5,6 +5,7 @@
 /// A *stamp* is a random number that is stored both in a record and in the link to it, so that a stale record is
 /// detected.
 struct TreeField {
+    /// The field's full length in bytes, even if only a prefix is in the node.
     var length: Int
     /// The offset of the field's bytes in the node. For a long field, only a prefix is there.
     var inlineStart: Int
@@ -165,7 +166,7 @@ final class TreeNode {
     }
 
     /// Replaces the part of a cell after the key: a leaf's value or a branch's link.
-    func replaceTail(at index: Int, with tail: Bytes) {
+    func replaceValueOrLink(at index: Int, with tail: Bytes) {
         splice(key(at: index).end..<offsets[index + 1], with: tail, inCell: index)
     }
 

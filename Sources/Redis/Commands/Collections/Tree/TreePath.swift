@@ -2,9 +2,12 @@
 struct TreePath {
     /// The branches from the root down. Each `index` selects the child of `node` through which the path continues.
     var branches: [(node: TreeNode, index: Int)] = []
+    /// The leaf. While the path is being built, it is the lowest node reached so far.
     var leaf: TreeNode
+    /// The index of a cell in `leaf`, or the leaf's `cellCount` for the position after its last cell.
     var index = 0
 
+    /// The number of items in the tree before this position.
     var rank: Int {
         branches.reduce(index) { rank, step in step.node.children[..<step.index].reduce(rank) { $0 + $1.count } }
     }

@@ -20,21 +20,23 @@ final class TreeStore {
     let budget: RequestBudget
     /// The maximum total size of a node's cells. A larger node is split.
     let maximumNodeBytes: Int
-    private(set) var id: UInt64
+    /// The tree ID; 0 until the first page is allocated.
+    private(set) var treeID: UInt64
     private(set) var pageCount: Int
     private(set) var lastPageNumber: Int
     /// The numbers of the loaded pages, for detecting a page with two parents. Such a tree is corrupt, and could make a
     /// walk take exponential time.
     private var loadedPages: Set<Int> = []
+    /// The total length of the long fields that `bytes(of:in:)` has copied.
     private var copiedBytes = 0
-    private lazy var pageKeyPrefix = keyspace.layout.pagesPrefix(of: id)
+    private lazy var pageKeyPrefix = keyspace.layout.pagesPrefix(of: treeID)
 
     init(redisKey: Bytes, keyspace: Keyspace, entry: Entry? = nil, lastPageNumber: Int = 0) {
         self.redisKey = redisKey
         self.keyspace = keyspace
         self.lastPageNumber = lastPageNumber
         budget = keyspace.budget
-        id = entry?.treeID ?? 0
+        treeID = entry?.treeID ?? 0
         pageCount = entry?.pageCount ?? 0
         // A collection's head (the record under its Redis key) holds up to two root nodes, and should not exceed the
         // store's limit on the size of a value.
@@ -63,7 +65,7 @@ final class TreeStore {
     func read(_ page: Int, stamp: UInt64) throws -> Bytes {
         let record = try keyspace.records.get(key(of: page)) { bytes in
             var reader = ByteReader(bytes, offset: Self.header.count)
-            return bytes.starts(with: Self.header) && (try? reader.fixed()) == stamp
+            return bytes.starts(with: Self.header) && (try? reader.fixed64()) == stamp
         }
         guard let record else { throw corruptionError }
         return record
@@ -77,15 +79,15 @@ final class TreeStore {
         var record = Bytes()
         record.reserveCapacity(Self.bodyOffset + 1 + size)
         record += Self.header
-        record.appendFixed(keyspace.stamp)
+        record.appendFixed64(keyspace.stamp)
         body(&record)
         try keyspace.records.put(key(of: page), RecordSet.Value(record))
     }
 
     private func allocatePage() -> Int {
-        if id == 0 {
-            id = keyspace.newID()
-            pageKeyPrefix = keyspace.layout.pagesPrefix(of: id)
+        if treeID == 0 {
+            treeID = keyspace.newID()
+            pageKeyPrefix = keyspace.layout.pagesPrefix(of: treeID)
         }
         lastPageNumber += 1
         pageCount += 1
@@ -112,7 +114,7 @@ final class TreeStore {
     /// if the page's record is already in memory.
     func charge(decoded node: TreeNode) throws {
         try budget.spend(Work.edit + node.cellCount * Work.step / 4)
-        try budget.holdForCommand(node.memoryBytes)
+        try budget.chargeCommandMemory(node.memoryBytes)
     }
 
     func prefetchChildren(_ indices: Range<Int>, of parent: TreeNode) throws {
@@ -139,7 +141,7 @@ final class TreeStore {
         link.reserveCapacity(24)
         link.appendCount(child.itemCount)
         link.appendCount(child.page)
-        link.appendFixed(keyspace.stamp)
+        link.appendFixed64(keyspace.stamp)
         return link
     }
 
@@ -150,7 +152,7 @@ final class TreeStore {
             try flushChildren(of: node)
             try write(node.page, size: node.size, node.encode)
             (node.isDirty, node.isStored) = (false, true)
-            parent.replaceTail(at: index, with: link(to: node))
+            parent.replaceValueOrLink(at: index, with: link(to: node))
         }
     }
 
@@ -166,7 +168,7 @@ final class TreeStore {
             if let old { try free(old) }
             return
         }
-        try keyspace.checkLength(bytes.count - Self.lengthAllowance)
+        try keyspace.checkValueLength(bytes.count - Self.lengthAllowance)
         let page = old.flatMap { $0.page == 0 ? nil : $0.page } ?? allocatePage()
         try write(page, size: bytes.count) { record in
             record.append(Self.longFieldMarker)
@@ -176,7 +178,7 @@ final class TreeStore {
         // Store a prefix of a key inline, so that most comparisons need not read the record.
         cell.appendLengthPrefixed(isKey ? Array(bytes.prefix(min(inlineLimit / 2, 32))) : [])
         cell.appendCount(page)
-        cell.appendFixed(keyspace.stamp)
+        cell.appendFixed64(keyspace.stamp)
     }
 
     func free(_ field: TreeField) throws {

@@ -20,14 +20,14 @@ struct TreeWalk {
     /// Calls `body` with a leaf, the index of a cell in it and the cell's rank, until `body` returns false.
     /// - Parameters:
     ///   - range: the ranks to visit, relative to the node's first item.
-    ///   - base: the rank that the node's first item has in the whole tree.
+    ///   - baseRank: the rank that the node's first item has in the whole tree.
     /// - Returns: whether the walk reached the end of the range.
     @discardableResult
     mutating func visit(
-        _ node: TreeNode, _ range: Range<Int>, base: Int = 0, _ body: (TreeNode, Int, Int) throws -> Bool
+        _ node: TreeNode, _ range: Range<Int>, baseRank: Int = 0, _ body: (TreeNode, Int, Int) throws -> Bool
     ) throws -> Bool {
         guard !range.isEmpty else { return true }
-        guard !node.isLeaf else { return try visitLeaf(node, range, base: base, body) }
+        guard !node.isLeaf else { return try visitLeaf(node, range, baseRank: baseRank, body) }
         let (first, last) = (node.child(holding: range.lowerBound), node.child(holding: range.upperBound - 1))
         var pending = first.index..<last.index + 1
         // The rank, within the node, of the boundary between visited and pending children.
@@ -42,14 +42,14 @@ struct TreeWalk {
                 let start = isReversed ? boundaryRank - child.itemCount : boundaryRank
                 boundaryRank = isReversed ? start : start + child.itemCount
                 let part = (range.lowerBound - start..<range.upperBound - start).clamped(to: 0..<child.itemCount)
-                guard try visit(child, part, base: base + start, body) else { return false }
+                guard try visit(child, part, baseRank: baseRank + start, body) else { return false }
             }
         }
         return true
     }
 
     private mutating func visitLeaf(
-        _ leaf: TreeNode, _ range: Range<Int>, base: Int, _ body: (TreeNode, Int, Int) throws -> Bool
+        _ leaf: TreeNode, _ range: Range<Int>, baseRank: Int, _ body: (TreeNode, Int, Int) throws -> Bool
     ) throws -> Bool {
         visitedLeaves += 1
         var pending = range
@@ -60,7 +60,7 @@ struct TreeWalk {
             try prefetchFields(batch, of: leaf)
             for step in 0..<batch.count {
                 let index = index(step, in: batch)
-                guard try body(leaf, index, base + index) else { return false }
+                guard try body(leaf, index, baseRank + index) else { return false }
             }
         }
         return true

@@ -1,5 +1,5 @@
 /// The part of a heartbeat in which a newly started node queries whether a rolling restart may continue.
-package struct Rollout: Hashable, Sendable, Codable {
+package struct RolloutQuery: Hashable, Sendable, Codable {
     /// The controller's response to the query.
     package struct Status: Hashable, Sendable, Codable {
         /// The reason that the restart must wait; `nil` if it may continue.

@@ -5,7 +5,7 @@ import KVSecurity
 import Logging
 
 /// Records FLUSHALL and FLUSHDB in the audit trail.
-struct FlushAudit {
+struct FlushCommandAudit {
     let trail: AuditTrail
     let database: String
     let logger: Logger

@@ -3,7 +3,7 @@ import Testing
 
 @testable import KVControllerHTTP
 
-@Suite struct ControllerDirectoryTests {
+@Suite struct ControllerAddressBookTests {
     private struct Partition: SystemPartition {
         var status = SystemStatus()
         func run(_ request: SystemRequest) -> SystemResponse { .rejected }
@@ -11,7 +11,7 @@ import Testing
         func recordDrop(of node: NodeID, by witness: NodeID) {}
     }
 
-    private let directory = ControllerDirectory(
+    private let directory = ControllerAddressBook(
         localAddress: "a:1", separateControllerAddress: nil, configuredAddresses: ["b:1", "a:1", "c:1"],
         addressesByName: ["b": "b:1", "a": "a:1", "c": "c:1"],
         heartbeatInterval: .seconds(3_600))

@@ -4,7 +4,7 @@ internal import Synchronization
 
 /// The addresses at which a node looks for the controller, as `host:port`. The addresses are only hints: a process that
 /// is not the active controller rejects the request.
-package final class ControllerDirectory: Sendable {
+package final class ControllerAddressBook: Sendable {
     /// How long requests wait for a new controller. It is long enough for an election after the controller's node has
     /// hung.
     static let takeoverTimeout = Duration.seconds(4)
@@ -18,7 +18,8 @@ package final class ControllerDirectory: Sendable {
     private static let maximumClaimants = 16
 
     private struct State {
-        var system: (any SystemPartition)?
+        var systemPartition: (any SystemPartition)?
+        /// The address of the system partition's leader at the last check, to detect a new leader.
         var leaderAddress: String?
         /// The address of the system partition's new leader, or of the process that last replied to this node's
         /// heartbeat, whichever this node learned later.
@@ -29,9 +30,10 @@ package final class ControllerDirectory: Sendable {
         var nodeWithMap: (address: String, at: ContinuousClock.Instant)?
         /// The unverified nodes that claim to run the controller: for each name, the start date of its newest
         /// certificate, and the time of its last heartbeat.
-        var claimants: [String: (certified: Int, at: ContinuousClock.Instant)] = [:]
+        var claimants: [String: (certificateStart: Int, at: ContinuousClock.Instant)] = [:]
         /// The node that the operator has named with `kv bootstrap --from`.
         var trustedNodeName: String?
+        /// When a controller last accepted or rejected this node's heartbeat; initially, when this object was created.
         var lastContactAt = ContinuousClock.now
         var isSearching = true
     }
@@ -62,9 +64,9 @@ package final class ControllerDirectory: Sendable {
 
     /// Sets the source of `status`. This is separate from `init`, because the node is created after its controller
     /// link, which needs this object.
-    package func attach(_ system: any SystemPartition) { state.locked { $0.system = system } }
+    package func attach(_ system: any SystemPartition) { state.locked { $0.systemPartition = system } }
 
-    package var status: SystemStatus { state.locked { $0.system }?.status ?? SystemStatus() }
+    package var status: SystemStatus { state.locked { $0.systemPartition }?.status ?? SystemStatus() }
 
     var usesSeparateController: Bool { separateControllerAddress != nil && status.map?.system == nil }
 
@@ -126,7 +128,7 @@ package final class ControllerDirectory: Sendable {
         heartbeat.credential.standing(among: status.map?.nodes ?? []) { name in
             // Without TLS, there is nothing to verify.
             guard let start = heartbeat.certificateStart else { return .configured }
-            return state.locked { $0.trustedNodeName == name && start >= $0.claimants[name]?.certified ?? .min }
+            return state.locked { $0.trustedNodeName == name && start >= $0.claimants[name]?.certificateStart ?? .min }
                 ? .configured : .unknown
         }
     }
@@ -143,12 +145,14 @@ package final class ControllerDirectory: Sendable {
             }
             guard heartbeat.ticket != nil else { return false }
             if standing.permits(.reportState) { state.joinedNodeAddress = address }
-            let certificateStart: Int? = state.claimants[heartbeat.name]?.certified
+            let knownCertificateStart: Int? = state.claimants[heartbeat.name]?.certificateStart
             guard !standing.permits(.reportState), heartbeat.system != nil,
-                certificateStart != nil || state.claimants.count < Self.maximumClaimants
+                knownCertificateStart != nil || state.claimants.count < Self.maximumClaimants
             else { return false }
-            state.claimants[heartbeat.name] = (max(certificateStart ?? .min, heartbeat.certificateStart ?? .min), .now)
-            return certificateStart == nil
+            state.claimants[heartbeat.name] = (
+                max(knownCertificateStart ?? .min, heartbeat.certificateStart ?? .min), .now
+            )
+            return knownCertificateStart == nil
         }
     }
 

@@ -5,7 +5,7 @@ public import KVProtocols
 ///
 /// The alarm stays raised until those of `failedNodes` that are still down are fewer than half of all nodes, or an
 /// operator acknowledges the alarm.
-public struct LossAlarm: Sendable {
+public struct MassFailureAlarm: Sendable {
     /// A node that is down and still holds replicas.
     public struct FailedNode: Hashable, Sendable {
         public var node: NodeID

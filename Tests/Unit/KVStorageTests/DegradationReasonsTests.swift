@@ -3,13 +3,13 @@ import Testing
 
 @testable import KVStorage
 
-@Suite struct DegradationTests {
-    private func hang(_ degradation: inout Degradation, at now: UInt64, for time: Duration?) {
+@Suite struct DegradationReasonsTests {
+    private func hang(_ degradation: inout DegradationReasons, at now: UInt64, for time: Duration?) {
         degradation.detectHang(nowMilliseconds: now, batchTimeout: .seconds(5)) { time }
     }
 
     @Test func `each degradation reason hides the less urgent ones until it clears`() {
-        var degradation = Degradation(path: "data")
+        var degradation = DegradationReasons(path: "data")
         func reports(_ prefix: String, isBallastShort: Bool = true) -> Bool {
             degradation.reason(isBallastShort: isBallastShort)?.message.hasPrefix(prefix) == true
         }
@@ -35,7 +35,7 @@ import Testing
     }
 
     @Test func `the disk becomes low below the reserve and recovers at a quarter above it`() {
-        var degradation = Degradation(path: "data")
+        var degradation = DegradationReasons(path: "data")
         var isLow: [Bool] = []
         for bytes: UInt64 in [100, 99, 124, 125, 100] {
             degradation.updateFreeSpace(bytes, reserve: 100)
@@ -45,7 +45,7 @@ import Testing
     }
 
     @Test func `a low disk recovers at the reserve itself once most of the data is deleted`() {
-        var degradation = Degradation(path: "data")
+        var degradation = DegradationReasons(path: "data")
         let steps: [(free: UInt64, stored: UInt64)] = [
             (99, 10), (89, 20), (110, 10), (99, 9), (100, 9), (99, 9), (110, 9),
         ]
@@ -60,14 +60,14 @@ import Testing
     }
 
     @Test func `a low disk reports its current free space and the amount that it needs`() {
-        var degradation = Degradation(path: "data")
+        var degradation = DegradationReasons(path: "data")
         for megabytes: UInt64 in [37, 159] { degradation.updateFreeSpace(megabytes << 20, reserve: 128 << 20) }
         let message = degradation.reason(isBallastShort: false)?.message
         #expect(message?.contains("159 MiB are free, and writes resume at 160 MiB") == true)
     }
 
     @Test func `the disk is not merely low if the journal fails, or a flush fails for another reason`() {
-        var degradation = Degradation(path: "data")
+        var degradation = DegradationReasons(path: "data")
         #expect(degradation.isDiskLow(isBallastShort: true))
         degradation.setFlushError(StorageError(.readOnly, "flush"))
         #expect(!degradation.isDiskLow(isBallastShort: true))
@@ -78,7 +78,7 @@ import Testing
     }
 
     @Test func `a batch is reported as hung after its timeout, which is checked twice a second`() {
-        var degradation = Degradation(path: "data")
+        var degradation = DegradationReasons(path: "data")
         hang(&degradation, at: 500, for: .seconds(5))
         #expect(!degradation.isBackendBlocked)
         hang(&degradation, at: 999, for: .seconds(6))

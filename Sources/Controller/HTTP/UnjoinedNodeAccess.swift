@@ -5,7 +5,7 @@ internal import KVSecurity
 
 /// Decides which requests the controller's HTTP port accepts with the certificate of a node that is not in the cluster
 /// map. A node sends these requests before it has joined.
-enum NonMemberAccess {
+enum UnjoinedNodeAccess {
     static func exemption(for request: RequestContext) throws -> CertificateGate.Exemption? {
         guard request.method == .get else { return nil }
         switch request.path {

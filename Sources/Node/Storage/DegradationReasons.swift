@@ -5,7 +5,7 @@ import KVProtocols
 ///
 /// One more reason is not stored here, but passed in as `isBallastShort`: part of the ballast (the disk space that is
 /// preallocated for use on a full disk) has been used and not restored.
-struct Degradation {
+struct DegradationReasons {
     private static let oversizedErrorLifetimeMilliseconds: UInt64 = 5_000
 
     /// The path of the data directory, for error messages.
@@ -50,6 +50,8 @@ struct Degradation {
         hangDegradation == nil ? reason(isBallastShort: isBallastShort) : journalDegradation ?? flushDegradation
     }
 
+    /// Whether the disk is short of space. Always `false` while the journal is blocked, or while the flush fails for
+    /// another reason.
     func isDiskLow(isBallastShort: Bool) -> Bool {
         guard journalDegradation == nil else { return false }
         if let flushDegradation { return flushDegradation.code == .full }
