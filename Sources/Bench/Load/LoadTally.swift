@@ -68,13 +68,15 @@ package struct LoadTally: Sendable {
     mutating func recordFailure(_ name: String, count: Int = 1) {
         let truncatedName = String(name.prefix(LoadTally.maximumErrorNameLength))
         let keepsName = failures[truncatedName] != nil || failures.count < LoadTally.maximumErrorNames
-        failures[keepsName ? truncatedName : "other", default: 0] += count
+        // Wrong responses keep their prefix, because they invalidate the run.
+        let otherName = name.hasPrefix(LoadTally.wrongContentPrefix) ? LoadTally.wrongContentPrefix + "other" : "other"
+        failures[keepsName ? truncatedName : otherName, default: 0] += count
     }
 
     /// The prefix of the error name for a response that had the wrong content.
     static let wrongContentPrefix = "wrong: "
     private static let maximumErrorNameLength = 80
-    /// The maximum number of distinct error names, not counting `other`.
+    /// The maximum number of distinct error names, not counting `other` and `wrong: other`.
     private static let maximumErrorNames = 64
 
     /// Pads the per-second counts with zeros up to `count` entries.

@@ -130,6 +130,16 @@ import Testing
         #expect(sum.failures.keys.allSatisfy { $0.count <= 80 })
     }
 
+    @Test func `a wrong response is counted after the limit on failure names is reached`() {
+        var tally = LoadTally(servers: 1)
+        for number in 0..<100 { tally.record(.read, .failed("error \(number)"), latency: 1, second: 0) }
+        tally.record(.read, .wrongContent("no value"), latency: 1, second: 0)
+        var sum = LoadTally(servers: 1)
+        for _ in 0..<3 { sum.add(tally) }
+        #expect(tally.wrongContentCount == 1)
+        #expect(sum.wrongContentCount == 3 && sum.failedCount == 303)
+    }
+
     /// At 400 per second, a stall of half a second affects the 200 operations that become due during it. Each of them
     /// waits from its due time until the end of the stall.
     @Test func `latency during a server stall is measured from the scheduled time`() async throws {
