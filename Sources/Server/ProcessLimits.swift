@@ -8,8 +8,8 @@ package enum ProcessLimits {
     /// `ignoreWriteSignals`. Child processes inherit both settings.
     package static func prepare() {
         ignoreWriteSignals()
-        guard var limit = fileLimit(), limit.rlim_cur < limit.rlim_max else { return }
-        limit.rlim_cur = min(limit.rlim_max, 1 << 20)
+        guard var limit = fileLimit() else { return }
+        limit.rlim_cur = raisedFileLimit(soft: limit.rlim_cur, hard: limit.rlim_max)
         // If this fails, the server still runs, with fewer connections.
         _ = setrlimit(openFilesResource, &limit)
     }
@@ -23,6 +23,9 @@ package enum ProcessLimits {
             signal(number, SIG_IGN)
         }
     }
+
+    /// The soft limit that `prepare` sets. It is never lower than `soft`, which an operator may have raised further.
+    static func raisedFileLimit(soft: rlim_t, hard: rlim_t) -> rlim_t { max(soft, min(hard, 1 << 20)) }
 
     static var openFileLimit: Int { Int(clamping: fileLimit()?.rlim_cur ?? .max) }
 
