@@ -25,7 +25,7 @@ final class RawSQLite: BenchTarget, @unchecked Sendable {
     private static let settings = """
         PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAGMA wal_autocheckpoint = 4096;
         PRAGMA fullfsync = 1; PRAGMA checkpoint_fullfsync = 1; PRAGMA cache_size = -16384;
-        PRAGMA journal_size_limit = 67108864; PRAGMA trusted_schema = 0;
+        PRAGMA journal_size_limit = 67108864; PRAGMA trusted_schema = 0; PRAGMA secure_delete = FAST;
         """
 
     private let file: String
