@@ -38,12 +38,12 @@ enum Mistake: String, CaseIterable {
     case lostOnOpen = "opening must keep the existing data, and a write must not leave its changes only in memory"
     case noSync = "a write must sync its changes, and the directory of any new or renamed file, before it returns"
     case tornWrite = """
-        a file is renamed or referred to before it is synced, or opening takes an interrupted last write for corruption
+        a file is renamed or referred to before it is synced, or opening treats an interrupted last write as corruption
         """
     case notAtomic = "the batch is not atomic. Apply all its changes in one transaction, instead of committing each"
     case readsWait = "a read must not wait for a write's sync; do not share one lock or connection between them"
     case permanentError = """
-        the store remembers an error. If the same open store cannot succeed later, report the error as poisoned
+        the store keeps failing after an error. If it must be reopened to recover, report the error as poisoned
         """
 
     /// Appends this mistake's advice to a failure message.

@@ -151,7 +151,9 @@ public final class FileBackend: StorageBackend {
     private func requireUsable(_ directories: FileDirectories?) throws(StorageError) -> FileDirectories {
         guard let directories else { throw StorageError(.closed, "the file backend is closed", path: path) }
         guard !isPoisoned.load(ordering: .relaxed) else {
-            throw StorageError(.poisoned, "an earlier fsync failed; restart the node to reopen the backend", path: path)
+            throw StorageError(
+                .poisoned, "an earlier fsync or file removal failed; restart the node to reopen the backend", path: path
+            )
         }
         return directories
     }

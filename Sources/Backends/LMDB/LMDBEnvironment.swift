@@ -210,7 +210,7 @@ final class LMDBEnvironment: @unchecked Sendable {
 
     private var unusableError: StorageError {
         if handle == nil { return StorageError(.closed, "the lmdb backend is closed", path: path) }
-        return StorageError(.poisoned, "an earlier commit failed; restart the node to reopen the backend", path: path)
+        return StorageError(.poisoned, "an earlier write failed; restart the node to reopen the backend", path: path)
     }
 }
 #endif

@@ -26,7 +26,7 @@ struct Policy: AsyncParsableCommand {
     @Option(help: "Replicas that must have a write on disk before it is acknowledged.") var writeQuorum: Int?
     @Option(help: "Replicas that must respond to a read.") var readQuorum: Int?
     @Flag(help: "Explain the change without applying it.") var dryRun: Bool = false
-    @Flag(help: "Delete replicas without asking. Only a terminal is asked.") var yes: Bool = false
+    @Flag(help: "Delete replicas without asking. The command asks only on a terminal.") var yes: Bool = false
 
     private var requestsChange: Bool { replicas != nil || writeQuorum != nil || readQuorum != nil }
 

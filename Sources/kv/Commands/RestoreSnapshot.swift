@@ -9,7 +9,7 @@ struct RestoreSnapshot: AsyncParsableCommand {
         discussion: """
             Existing keys keep their values unless --overwrite or --replace is set. If any differ from the snapshot, \
             the command reports them and exits with status 4. --replace also deletes the keys that the snapshot does \
-            not have. It prints the changes, and --yes applies them. To resume an interrupted restore, run the same \
+            not have, and only prints its changes unless you add --yes. To resume an interrupted restore, run the same \
             command again.
 
             Writes are conditional, and are retried if their outcome is unknown. If another client changes a key \
@@ -19,8 +19,8 @@ struct RestoreSnapshot: AsyncParsableCommand {
 
             Restored keys keep their expiry times and get new versions, higher than those of the original cluster. \
             The whole snapshot is verified before the first write, unless it is read from a pipe without --replace. \
-            Transactions are complete only when the restore has finished. Until then, its Redis databases return \
-            LOADING.
+            Transactions are complete only when the restore has finished. Until then, the Redis databases being \
+            restored return LOADING.
             """)
 
     @OptionGroup var target: TargetOptions

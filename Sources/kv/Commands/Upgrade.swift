@@ -63,7 +63,9 @@ struct Upgrade: AsyncParsableCommand {
             let client = target.controllerClient()
             let nodePath = "/nodes/\(name.percentEncoded)"
             _ = try await client.request(.post, nodePath + "/hand-over")
-            try await waitUntil { try await client.fetchDocument(nodePath, as: NodeDocument.self).leading == 0 }
+            try await waitUntil(failure: "is still a leader") {
+                try await client.fetchDocument(nodePath, as: NodeDocument.self).leading == 0
+            }
             try await refreshLeaderHints(client)
             let upgrade = try await client.fetchDocument("/upgrade", as: UpgradeDocument.self)
             // A node that reports no level runs a binary of cluster level 5, which closes its clients' connections at
@@ -73,7 +75,7 @@ struct Upgrade: AsyncParsableCommand {
             if upgrade.waitingFor.contains(name),
                 try await client.fetchDocument(nodePath, as: NodeDocument.self).level == nil
             {
-                try await waitUntil {
+                try await waitUntil(failure: "is no longer a leader, but still accepts requests") {
                     // The request is repeated, because the node's last heartbeat may have claimed leadership that other
                     // nodes had already taken over.
                     _ = try await client.request(.post, nodePath + "/hand-over")
@@ -87,13 +89,14 @@ struct Upgrade: AsyncParsableCommand {
             Output.note("\(name) is no longer a leader; restart it with the new binary")
         }
 
-        private func waitUntil(_ isDone: () async throws -> Bool) async throws {
+        /// - Parameter failure: the node's state after a timeout, as the words that follow its name in the error.
+        private func waitUntil(failure: String, _ isDone: () async throws -> Bool) async throws {
             for _ in 0..<Self.timeoutSeconds * 4 {
                 if try await isDone() { return }
                 try await Task.sleep(for: .milliseconds(250))
             }
             throw CommandFailure(
-                .error, "\(name) is still a leader after \(Self.timeoutSeconds) s; run `kv status` for details")
+                .error, "\(name) \(failure) after \(Self.timeoutSeconds) s; run `kv status` for details")
         }
 
         /// Makes every other node discover the new leaders, by listing keys through it. A node without a replica of a

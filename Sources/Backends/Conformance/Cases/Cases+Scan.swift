@@ -26,7 +26,7 @@ extension ConformanceSuite {
             let onlyPage = try store.backend.scan(ScanRequest(partition: partition, limit: 4))
             try store.expect(
                 onlyPage.isLast && onlyPage.entries.count == 3,
-                "a page beyond the end is not marked as the last: \(onlyPage)")
+                "a page with all remaining entries is not marked as the last: \(onlyPage)")
             let first = try store.backend.scan(ScanRequest(partition: partition, limit: 2))
             try store.expect(!first.isLast, "a page is marked as the last although more entries follow")
         },
@@ -61,11 +61,14 @@ extension ConformanceSuite {
             let keys = try ["{t}a1", "{t}b1", "{t}b2", "{t}b3", "{t}c1"].map { try Key($0) }
             for key in keys { try store.put(key, [1]) }
             let partition = keys[0].partition
-            try store.expectEqual(store.keys(partition, after: keys[1], prefix: "{t}b"), Array(keys[2...3]), "inside")
-            try store.expectEqual(store.keys(partition, after: keys[0], prefix: "{t}b"), Array(keys[1...3]), "before")
-            try store.expectEqual(store.keys(partition, after: keys[4], prefix: "{t}b"), [], "behind")
             try store.expectEqual(
-                store.keys(partition, after: Key("{t}b"), prefix: "{t}b"), Array(keys[1...3]), "equal")
+                store.keys(partition, after: keys[1], prefix: "{t}b"), Array(keys[2...3]), "a start within the prefix")
+            try store.expectEqual(
+                store.keys(partition, after: keys[0], prefix: "{t}b"), Array(keys[1...3]), "a start before the prefix")
+            try store.expectEqual(store.keys(partition, after: keys[4], prefix: "{t}b"), [], "a start after the prefix")
+            try store.expectEqual(
+                store.keys(partition, after: Key("{t}b"), prefix: "{t}b"), Array(keys[1...3]),
+                "a start equal to the prefix")
         },
         ConformanceCase("a scan without values gives headers") { store in
             let live = try Key("{t}live")

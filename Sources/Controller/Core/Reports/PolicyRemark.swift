@@ -6,7 +6,8 @@ extension ReplicationPolicy {
     public func remark(nodes: Int) -> String? {
         guard nodes > 0, replicas > 1 else {
             return nodes > 1
-                ? "Each key has a single replica, so any failed node stops keys, and a lost disk loses them." : nil
+                ? "Each key has a single replica, so it is unavailable if its node fails, and lost if the disk does."
+                : nil
         }
         let growthHint =
             nodes < replicas ? " Add nodes, and the cluster automatically grows to \(replicas) replicas." : ""

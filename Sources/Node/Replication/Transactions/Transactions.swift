@@ -182,7 +182,7 @@ struct Transactions: Sendable {
             !areInheritedResolved || locks.values.reduce(0, +) == lockCount,
             else: "the locks do not match the unchosen transactions")
         check.require(
-            withheldWrites.keys.allSatisfy { locks[$0] != nil }, else: "the key of a held write is not locked")
+            withheldWrites.keys.allSatisfy { locks[$0] != nil }, else: "the key of a withheld write is not locked")
         return check.violations
     }
 }

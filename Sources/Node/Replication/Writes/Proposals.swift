@@ -196,7 +196,7 @@ struct Proposals: Sendable {
                 else: "proposal \(firstUnchosen) is not the first unchosen proposal")
             check.require(
                 proposal.transactionRole != .withheld || proposal.acks == 0,
-                else: "held write \(sequence) is acknowledged")
+                else: "withheld write \(sequence) is acknowledged")
             guard !proposal.isChosen else { continue }
             countedUnchosen += 1
             guard !proposal.key.isTransactionRecord else { continue }

@@ -122,7 +122,7 @@ struct RedisConnection: Sendable {
             as CommandFailure
         {
             throw CommandFailure(
-                .error, "\(failure.message); check the port, and use rediss:// only and always for TLS")
+                .error, "\(failure.message); check the port, and use rediss:// with TLS and redis:// without it")
         }
         guard let password = url.password else {
             guard pingReply.errorCode == "NOAUTH" else { return }
