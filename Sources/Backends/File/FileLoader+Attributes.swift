@@ -8,12 +8,13 @@ extension FileLoader {
     private static let markerAttribute = "user.kv.folder"
     /// The number of files to examine.
     private static let sampleSize = 64
-    /// If the marker attribute is present, at least this many sampled files must lack a header for the data directory
-    /// to be rejected. If there are fewer, those files are assumed to have been edited individually, and other replicas
-    /// have their records.
+    /// If the marker attribute is present, at least this many sampled files must lack the header attribute for the data
+    /// directory to be rejected. If there are fewer, those files are assumed to have been edited individually, and
+    /// other replicas have their records.
     private static let minimumMissingHeaders = 3
 
-    /// Rejects a directory in which most files have lost their header. Opens up to 64 files.
+    /// Rejects a directory in which most files have lost the extended attribute that holds their record header. Opens
+    /// up to 64 files.
     /// - Throws: `.damaged`, with a message that lists the commands that copy attributes.
     func requireAttributes() throws(StorageError) {
         guard !directories.isNew else { return try writeMarkerAttribute() }

@@ -21,11 +21,12 @@ package final class ControllerAddressBook: Sendable {
         var systemPartition: (any SystemPartition)?
         /// The address of the system partition's leader at the last check, to detect a new leader.
         var leaderAddress: String?
-        /// The address of the system partition's new leader, or of the process that last replied to this node's
-        /// heartbeat, whichever this node learned later.
+        /// The controller address that this node learned most recently: either a new leader of the system partition, or
+        /// the sender of a heartbeat reply.
         var latestAddress: String?
         /// The address of the node that most recently sent a heartbeat here, among those that joined by invitation.
-        /// Such a node is not in the configuration, so this node has no other way to learn the address after a wipe.
+        /// Invited nodes are not in the configuration, so once this node's data directory has been wiped, their
+        /// heartbeats are its only source of their addresses.
         var joinedNodeAddress: String?
         var nodeWithMap: (address: String, at: ContinuousClock.Instant)?
         /// The unverified nodes that claim to run the controller: for each name, the start date of its newest

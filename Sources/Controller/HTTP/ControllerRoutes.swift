@@ -10,7 +10,7 @@ extension Routes {
     /// The routes of a controller: its own, and those that it forwards to nodes. Routes with the label `"state"` are
     /// forwarded to the active controller if it runs in another process.
     init(_ service: any ControllerService, _ proxy: RequestProxy, _ streams: StateStreams) {
-        let operatorAccess = RequiredAccess.read(otherMethods: .admin)
+        let adminUnlessReading = RequiredAccess.read(otherMethods: .admin)
         func routeToNodes(
             _ path: StaticString, _ policy: ForwardingPolicy, label: String = "forwarded",
             access: RequiredAccess = .read(otherMethods: .write), inputs: RouteInputs.Table = [.get: []]
@@ -41,10 +41,10 @@ extension Routes {
                 try JSON.response(await service.readWithoutBlocking { try await $0.partitions() })
             },
             Route(
-                "/nodes/*", label: "state", access: operatorAccess, inputs: [.get: [], .post: [], .delete: []],
+                "/nodes/*", label: "state", access: adminUnlessReading, inputs: [.get: [], .post: [], .delete: []],
                 respond: nodes.respond),
             Route(
-                "/join", label: "state", access: operatorAccess, inputs: [.get: [], .post: []],
+                "/join", label: "state", access: adminUnlessReading, inputs: [.get: [], .post: []],
                 respond: EnrollmentEndpoints(service: service).join),
             Route(
                 "/tokens", label: "state", access: .admin, inputs: [.get: [], .post: [], .delete: []],
@@ -58,36 +58,36 @@ extension Routes {
             Route(
                 "/internal/tokens", label: "heartbeat", access: .clusterProcess, inputs: [.post: .body],
                 respond: EnrollmentEndpoints(service: service).exchangeTokens),
-            Route("/map", label: "state", access: operatorAccess, respond: cluster.map),
+            Route("/map", label: "state", access: adminUnlessReading, respond: cluster.map),
             Route(
-                "/alarm/acknowledge", label: "state", access: operatorAccess, inputs: [.post: []],
+                "/alarm/acknowledge", label: "state", access: adminUnlessReading, inputs: [.post: []],
                 respond: cluster.acknowledgeAlarm),
             Route(
-                "/policy", label: "state", access: operatorAccess, inputs: [.get: [], .put: .body],
+                "/policy", label: "state", access: adminUnlessReading, inputs: [.get: [], .put: .body],
                 respond: cluster.policy),
-            Route("/policy/plan", label: "state", access: operatorAccess, respond: cluster.policyPlan),
+            Route("/policy/plan", label: "state", access: adminUnlessReading, respond: cluster.policyPlan),
             .get("/upgrade", label: "state") { _ in try JSON.response(await service.upgradeStatus()) },
             Route(
-                "/upgrade/finish", label: "state", access: operatorAccess, inputs: [.post: []],
+                "/upgrade/finish", label: "state", access: adminUnlessReading, inputs: [.post: []],
                 respond: cluster.finishUpgrade),
             Route(
                 "/controller/retire", label: "state", access: .admin, inputs: [.post: []],
                 respond: cluster.retireController),
             // Planning a recovery blocks other recoveries, so GET needs the same permission as POST.
             Route("/recover", label: "state", access: .admin, inputs: [.get: [], .post: []], respond: cluster.recover),
-            Route("/history", label: "state", access: operatorAccess, respond: cluster.history),
+            Route("/history", label: "state", access: adminUnlessReading, respond: cluster.history),
             routeToNodes("/watch", .stream, label: "streams", inputs: [.get: .lastEventID]),
             forwarder.forwarding(
                 Route(
-                    "/events", label: "streams", access: operatorAccess, inputs: [.get: .lastEventID],
+                    "/events", label: "streams", access: adminUnlessReading, inputs: [.get: .lastEventID],
                     respond: streams.respondWithEvents)),
             forwarder.forwarding(
                 Route(
-                    "/stream", label: "streams", access: operatorAccess, inputs: [.get: .lastEventID],
+                    "/stream", label: "streams", access: adminUnlessReading, inputs: [.get: .lastEventID],
                     respond: streams.respondWithState
                 )),
             Route(
-                "/", label: "page", access: operatorAccess, inputs: [.get: .ifNoneMatch],
+                "/", label: "page", access: adminUnlessReading, inputs: [.get: .ifNoneMatch],
                 respond: ConsoleEndpoint.respond),
             Route(
                 "/redis/describe", label: "page", access: .read(otherMethods: .read), inputs: [.post: .body],
@@ -106,7 +106,8 @@ extension Routes {
             },
         ]
         let fallback = Route(
-            "/*", label: "other", access: operatorAccess, inputs: [.get: .ifNoneMatch], respond: ConsoleEndpoint.respond
+            "/*", label: "other", access: adminUnlessReading, inputs: [.get: .ifNoneMatch],
+            respond: ConsoleEndpoint.respond
         )
         let controllerRoutes = routes.map { $0.label == "state" ? forwarder.forwarding($0) : $0 }
         self.init(controllerRoutes.map(\.convertingErrors), otherwise: fallback.convertingErrors)
@@ -171,7 +172,8 @@ enum ControllerMetrics {
             text.family("kv_partitions_unavailable", "Partitions in which this operation fails.", "gauge")
             text.sample("kv_partitions_unavailable", "operation=\"read\"", unavailable.reads)
             text.sample("kv_partitions_unavailable", "operation=\"write\"", unavailable.writes)
-            text.gauge("kv_complete_replicas", "Complete replicas of the partition with the fewest.", redundancy.copies)
+            text.gauge(
+                "kv_complete_replicas", "The fewest complete replicas that any partition has.", redundancy.copies)
             text.family("kv_tolerated_failures", "Further failures that every partition survives.", "gauge")
             text.sample("kv_tolerated_failures", "domain=\"node\"", redundancy.nodeFailures)
             if let zones = redundancy.zoneFailures { text.sample("kv_tolerated_failures", "domain=\"zone\"", zones) }

@@ -11,7 +11,7 @@ internal import NIOCore
 internal import NIOHTTP1
 internal import NIOSSL
 
-/// Sends a call to one node, and converts the node's response into the response for the client.
+/// Forwards a client's request to one node or to the active controller, and converts the response for the client.
 struct NodeCaller: Sendable {
     /// Response bodies up to this length are buffered; longer ones are streamed.
     private static let maximumBufferedLength = 64 << 10

@@ -2,7 +2,7 @@
 /// docs/maintainers/protocol.md).
 ///
 /// The transaction record is chosen (committed) by the same rules as any other record, and choosing it commits every
-/// transaction that it lists. It is not a key, so it is never listed, counted or copied.
+/// transaction that it lists. It is not a key, so it never appears in key listings or counts, and is never copied.
 public struct Register: Hashable, Sendable {
     /// The version that a key had when the transaction began, or `.zero` if the key had no value or is overwritten
     /// without being read.

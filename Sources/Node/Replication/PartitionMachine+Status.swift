@@ -1,6 +1,6 @@
 public import KVProtocols
 
-/// The machine's state, as exposed to other components. No protocol decision depends on it.
+/// Accessors that expose the machine's state to other components. The protocol itself makes no decisions with them.
 extension PartitionMachine {
     /// The partition's state as saved in the store.
     public var state: PartitionState { replica.state }

@@ -45,8 +45,8 @@ struct PeerPiece {
 /// A large frame that is sent in *parts*: consecutive ranges of its bytes. Each part is wrapped in a `PeerPiece`,
 /// unless the frame is uninterruptible.
 struct OutgoingLargeFrame {
-    /// Whether the parts are written as one ordinary frame instead of as pieces, which require cluster level 6. All
-    /// other messages then wait until the frame has been sent.
+    /// If `true`, the parts form one ordinary frame, and all other messages wait until it has been sent. If `false`,
+    /// the parts are sent as pieces, which requires cluster level 6.
     let isUninterruptible: Bool
     private let totalBytes: Int
     private var unsentBytes: ByteBuffer

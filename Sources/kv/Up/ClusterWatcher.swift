@@ -70,11 +70,11 @@ final class ClusterWatcher: Sendable {
 
     private func report(_ health: HealthDocument) {
         guard health.verdict == "ok" else {
-            let unreportedReasons: [String] = health.reasons.indices.filter {
+            let reasonsToPrint: [String] = health.reasons.indices.filter {
                 !hasExited(health.reasonNodes?.dropFirst($0).first ?? nil)
             }
             .map { health.reasons[$0] }
-            let reasons = unreportedReasons.isEmpty ? "" : ": " + Output.joinSentences(unreportedReasons)
+            let reasons = reasonsToPrint.isEmpty ? "" : ": " + Output.joinSentences(reasonsToPrint)
             return Output.note("cluster is \(health.verdict)\(Terminal.printable(reasons))")
         }
         Output.note("cluster is healthy: \(health.nodes.up) of \(health.nodes.total) nodes are up")

@@ -100,9 +100,9 @@ extension LocalConnection {
                 ) { completion(.success($0)) }
             }
             do throws(Problem) {
-                let (isCommitted, outcomes) = try StatusMapping.results(of: outcome, to: transaction)
-                let results = zip(outcomes, isCommitted ? transaction.then : transaction.otherwise)
-                return TransactionResult(isCommitted: isCommitted, results: results.map { BatchResult($0, of: $1) })
+                let (comparisonsHeld, outcomes) = try StatusMapping.results(of: outcome, to: transaction)
+                let results = zip(outcomes, comparisonsHeld ? transaction.then : transaction.otherwise)
+                return TransactionResult(isCommitted: comparisonsHeld, results: results.map { BatchResult($0, of: $1) })
             } catch {
                 throw StoreError(error, isWrite: isWrite, version: outcome.currentVersion)
             }

@@ -1,6 +1,6 @@
 public import KVProtocols
 
-/// A leader's response to a watcher that has received every change of the partition up to some version.
+/// A leader's response to a watcher's request for the partition's changes after a given version.
 public enum Changes: Hashable, Sendable {
     /// Chosen changes, oldest first. They include every change with the watched prefix up to the version `upTo`, and
     /// may include changes of other keys.
@@ -150,12 +150,12 @@ extension Leadership {
     ///
     /// - The record was chosen.
     /// - This node restamped the record.
-    /// - This node wrote the key for a client without knowing the record. No client has then seen the record, so it can
-    ///   be treated as having taken effect.
+    /// - This node overwrote the key for a client before it knew whether the record was chosen. No client has seen the
+    ///   record or its absence, so it can be reported as having taken effect just before the overwrite.
     ///
-    /// The only records that never took effect are those newer than the restamped version. If another leader wrote the
-    /// successor, this node cannot determine which record that leader based it on, unless both records have the same
-    /// value.
+    /// A record never took effect only if an older record of the key was restamped in its place. If another leader
+    /// wrote the successor, this node cannot determine which record that leader based it on, unless both records have
+    /// the same value.
     private func effectiveRecords(of entries: [RecentRecords.Entry], localNode: NodeID) -> [Record]? {
         var effective: [Record] = []
         var laterEntry: RecentRecords.Entry?
