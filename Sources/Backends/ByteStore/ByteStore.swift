@@ -13,9 +13,10 @@ public import KVProtocols
 /// or after `close`.
 ///
 /// **Errors.** Any error can be thrown. If `write` throws `StorageError.unavailable`, or a `StorageError` with the code
-/// `.full` or `.readOnly`, the write is retried. After any other error, the write's outcome is treated as unknown, and
-/// the store is not used again until it is reopened. A failed `read` or `scan` fails only that call. Throw `.damaged`
-/// for corruption, and `.poisoned` if the store has become unusable.
+/// `.full` or `.readOnly`, the write is retried. The codes `.invalid` and `.unsupported` must mean that nothing was
+/// written. After any other error, the write's outcome is treated as unknown, and the store is not used again until it
+/// is reopened. A failed `read` or `scan` fails only that call. Throw `.damaged` for corruption, and `.poisoned` if the
+/// store has become unusable.
 public protocol ByteStore: Sendable {
     typealias Bytes = UnsafeRawBufferPointer
 

@@ -80,7 +80,7 @@ struct FileLoader {
     }
 
     /// Calls `visit` with every key in a directory, and the `KeyIndex` of the key's partition. Counts the entries that
-    /// are not records, including those that `forEachFile` skips, in `ignoredEntryCount`.
+    /// are neither records nor hidden, including those that `forEachFile` skips, in `ignoredEntryCount`.
     private mutating func forEachKey(
         _ location: KeyIndex.Location, _ visit: (inout KeyIndex, Key) throws(StorageError) -> Void
     ) throws(StorageError) {

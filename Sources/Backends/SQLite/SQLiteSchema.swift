@@ -113,8 +113,8 @@ enum SQLiteSchema {
 
         /// The SQL for the `.rowids` format, or `nil` if the query is the same in both formats. In `.rowids`, a corrupt
         /// index entry can lead to the row of another key. A query whose result is verified against the record's
-        /// checksum detects that. Writes and queries that load no value verify no checksum, so they compare the row's
-        /// key with the index entry's key instead.
+        /// checksum detects that. Puts, updates and reads that load no value verify no checksum, so they compare the
+        /// row's key with the index entry's key instead.
         private var keyCheckingSQL: String? {
             // If the keys differ, a read gets -1 for `ballot_node`, which makes the header invalid, and a write stores
             // a NULL checksum, which violates a constraint.

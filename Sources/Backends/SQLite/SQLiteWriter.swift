@@ -145,8 +145,9 @@ final class SQLiteWriter: @unchecked Sendable {
             // After a disk-full error, the batch counts as rolled back, because a full disk fails the commit before the
             // log's commit record is written. A failed sync never counts as a disk-full error.
             //
-            // There is one exception: a lack of space for the WAL index is detected after the commit record is written.
-            // Recovery after a crash may then restore the batch, which leads to the same state as retrying the batch.
+            // Only a lack of space for the WAL index is detected after the commit record is written. That batch also
+            // counts as rolled back. Recovery after a crash may then restore the batch, which leads to the same state
+            // as retrying the batch.
             guard error.isDiskFull || error.isBusy else { throw .unknown(error) }
             throw .rolledBack(error)
         }

@@ -47,9 +47,10 @@ extension StoreClient {
     /// Runs the operations of `then` if every comparison holds, and those of `otherwise` if not. They take effect
     /// atomically: no reader sees only some of them. Reads within the transaction return the values from before it.
     ///
-    /// Unless the cluster has one partition, all keys must hash to the same slot. If a key contains braces, only the
-    /// text in the first pair is hashed, so `{cart8}state` and `{cart8}items` can be used together. Each of the three
-    /// lists may have up to 128 items, and may name a key at most once. The values may total up to 1 MiB.
+    /// Unless the cluster has one partition, all keys must hash to the same slot. If a key's first pair of braces is
+    /// not empty, only the text in it is hashed, so `{cart8}state` and `{cart8}items` can be used together. Each of the
+    /// three lists may have up to 128 items. Each of `then` and `else` may have at most one get and one write per key.
+    /// The values may total up to 1 MiB.
     ///
     /// Cost: that of a `put`, with about twice as much work for the nodes. Without writes, that of a `get`.
     /// - Throws: `StoreError` of the kinds that `put` throws. A comparison that does not hold is not an error.

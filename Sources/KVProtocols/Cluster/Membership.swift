@@ -129,10 +129,10 @@ extension Membership {
     /// Returns the membership that starts a move to `target` or redirects a move in progress, or `nil` if nothing
     /// changes. During a move, only the new set may change; the previous set is fixed.
     ///
-    /// If `target` is the previous set, the move is reverted: it ends immediately, and the previous quorum sizes apply
-    /// again. Only the previous set, with those sizes, has been active throughout the move. A move that a disaster
-    /// recovery started (`Quorum.recovery`) cannot be reverted, because a chosen record may exist on only one replica
-    /// until the move completes.
+    /// If `target` is the previous set, and `targetQuorum` is `nil` or equals the previous quorum sizes, the move is
+    /// reverted: it ends immediately, and those sizes apply again. Only the previous set, with those sizes, has been
+    /// active throughout the move. A move that a disaster recovery started (`Quorum.recovery`) cannot be reverted,
+    /// because a chosen record may exist on only one replica until the move completes.
     /// - Parameters:
     ///   - target: the nodes that should replicate the partition.
     ///   - targetQuorum: the quorum sizes for `target`; `nil` keeps the quorum sizes of `members`.

@@ -21,9 +21,10 @@ extension Node {
     /// If a link closed with a write's reply in flight, that write's outcome would be unknown.
     func drainPeers() async {
         await core.drainOperations()
-        // Each peer gets two requests, one after the other, and a link keeps requests and replies in order. A peer's
-        // first reply therefore arrives after everything that it sent before it learned that this node accepts no more
-        // operations. Its second reply shows that it has received this node's rejections of those operations.
+        // Each peer gets two requests, one after the other, and their replies never overtake earlier requests or
+        // replies. A peer's first reply therefore arrives after everything that it sent before it learned that this
+        // node accepts no more operations. Its second reply shows that it has received this node's rejections of those
+        // operations.
         for _ in 0..<2 {
             guard let connected = await core.report()?.connectedPeers, !connected.isEmpty else { return }
             let deadline = Clocks.monotonicMilliseconds() + Node.drainMilliseconds

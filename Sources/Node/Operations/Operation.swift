@@ -11,9 +11,9 @@ public enum Operation: Hashable, Sendable {
     case increment(Key, by: Int64, expiresAt: UInt64 = 0)
     case transaction(Transaction)
     /// Checks that the leader's store is current. Returns `.barrierPassed` once a read quorum has confirmed this leader
-    /// after the barrier arrived, and all earlier proposals are chosen. This proves that the records in the leader's
-    /// store were the newest when the barrier arrived. A barrier is rejected with `.electing` until the leader knows
-    /// the chosen record of every key.
+    /// after the barrier arrived, and all earlier proposals are chosen. This proves that the records that the leader's
+    /// store held when the barrier arrived were the newest at that moment. A barrier is rejected with `.electing` until
+    /// the leader knows the chosen record of every key.
     case barrier
 
     /// The lowest transfer rate that timeouts allow for. A large write crosses two links, which may be as slow as

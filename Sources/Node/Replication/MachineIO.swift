@@ -173,9 +173,10 @@ public struct MachineSettings: Hashable, Sendable {
     /// Creates the settings for a node in a cluster with this many partitions. With fewer partitions, each keeps more
     /// recent changes, so a member may be down for longer without needing a walk afterwards.
     ///
-    /// With up to 1,024 partitions, a node keeps at most 131,072 recent changes in total, or up to three times as many
-    /// while it keeps the changes both before and after a `RecentChanges.Mark`. Each change takes about 130 bytes of
-    /// memory if keys are short. With more partitions, each partition keeps 128 changes.
+    /// With up to 1,024 partitions, the partitions' `recentChanges` settings add up to at most 131,072. A node keeps up
+    /// to twice that many changes, or three times as many while it also keeps those before a `RecentChanges.Mark`. Each
+    /// change takes about 130 bytes of memory if keys are short. With more partitions, each partition keeps 128
+    /// changes.
     public init(partitions: Int) {
         recentChanges = min(2_048, max(128, (1 << 17) / max(1, partitions)))
     }

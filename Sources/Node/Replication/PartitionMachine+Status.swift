@@ -65,7 +65,7 @@ extension PartitionMachine {
     package var awaitedMembers: [NodeID] {
         guard let leadership else { return [] }
         let proposals: Proposals = leadership.proposals
-        // Skip the withheld writes of transactions: they are not sent to any member until their transaction is chosen.
+        // Skip the withheld writes of transactions: no member can acknowledge them until their transaction is chosen.
         let oldest: UInt64 =
             (proposals.firstUnchosen..<proposals.nextSequence).first {
                 !proposals.isChosen($0) && proposals[$0].transactionRole != .withheld

@@ -10,8 +10,8 @@ package final class BackupService: Sendable {
     /// counter. The maximum is far below the protocol's limit, so that elections and recoveries can still raise the
     /// counter.
     package static let versionFloorRange = 1...(1 << 61)
-    /// The highest floor that needs no admin permission. A higher floor brings the ballot counter close to 2^53, above
-    /// which a `Double` loses precision. That cannot be undone, because versions never decrease.
+    /// The highest floor that needs no admin permission. A higher floor brings the ballot counter close to or beyond
+    /// 2^53, above which a `Double` loses precision. That cannot be undone, because versions never decrease.
     private static let highestUnprivilegedFloor = 1 << 52
 
     private let node: any NodeService

@@ -127,7 +127,8 @@ public final class NodeStorage {
     var batchTimeout = Duration.seconds(5)
     /// Whether the disk is full or has less free space than the disk reserve (`Settings.reserveBytes`), but the journal
     /// still accepts entries. Writes that add data should then be rejected, to leave space for deletes and repairs.
-    /// `statistics` updates this property, which becomes false when free space reaches 125% of the disk reserve.
+    /// `statistics` updates this property, which becomes false when free space reaches 125% of the disk reserve, or
+    /// 100% after more than half of the data is deleted.
     public var isDiskLow: Bool { degradationReasons.isDiskLow(isBallastShort: directory.ballast.isShort) }
 
     /// The position up to which the backend has every entry.

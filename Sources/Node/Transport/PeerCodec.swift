@@ -4,9 +4,9 @@ public import NIOCore
 /// The format of frames between nodes: length u32 (of the rest), kind u8, content. Numbers are little-endian. A frame
 /// of messages contains the messages back to back: see `PeerSink+Message.swift`.
 ///
-/// Most numbers have a fixed width, so that decoding a message takes one comparison and a few loads. Records are the
-/// exception, because a replica that was down receives very many of them. To save space, each record is encoded as a
-/// delta from the previous record (`PeerWriter`).
+/// Most numbers have a fixed width, so that decoding a message takes one comparison and a few loads. Keys, versions and
+/// records are the exceptions, because a replica that was down receives very many of them. To save space, each is
+/// encoded as a delta from the previous one (`PeerWriter`).
 ///
 /// Frames have no checksum, because TCP has one and each record has a checksum that also covers its key.
 public enum PeerCodec {

@@ -28,8 +28,8 @@ struct PeerHello: Hashable {
     /// The node that the sender expects at the other end.
     var expectedPeer: NodeID
     /// A number that increases with each connection that a process dials, so that the older of two connections has the
-    /// lower number. The upper 32 bits are a random ID of the sending process (not its operating system PID). A
-    /// `welcome` carries only that ID, and its lower 32 bits are zero.
+    /// lower number. The upper 32 bits are a random ID of the sending process (not its operating system PID). In a
+    /// `welcome`, the lower 32 bits are zero.
     var generation: UInt64
     /// The cluster level in the sender's cluster map.
     var level = ClusterLevel.oldest

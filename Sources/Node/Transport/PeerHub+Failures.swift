@@ -7,8 +7,8 @@ internal import NIOPosix
 
 /// Reports link failures to operators: the log gets one entry when a link goes down, and one when it is up again.
 extension PeerHub {
-    /// Publishes why the link is down, or clears the failure if it is up. Logs either change once it has lasted for
-    /// `settings.linkTimeout`.
+    /// Publishes why the link is down, or clears the failure if it is up. Logs a failure once it has lasted for
+    /// `settings.linkTimeout`, and the end of a logged failure once the link has stayed up that long.
     func updateFailure(_ link: PeerLink, now: NIODeadline) {
         guard phase == .running else { return }
         let node = link.address.node

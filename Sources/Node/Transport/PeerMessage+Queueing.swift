@@ -71,8 +71,9 @@ extension PeerMessage {
         }
     }
 
-    /// Whether the message must not overtake earlier messages that wait in the `LargeMessageQueue`. This applies to a
-    /// `.replica` reply, which the recipient may take as confirmation that the earlier messages have arrived.
+    /// Whether the message must not overtake any earlier request or response, even one that is waiting or in transit in
+    /// the `LargeMessageQueue`. This applies to a `.replica` reply, which the recipient may take as confirmation that
+    /// the earlier messages have arrived.
     var mustNotOvertake: Bool { if case .reply(_, .replica) = self { true } else { false } }
 
     /// The identity by which duplicates are detected; `nil` for messages whose duplicates are cheap.

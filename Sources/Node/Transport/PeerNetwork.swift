@@ -9,8 +9,9 @@ public import NIOCore
 ///
 /// Every node dials every peer, and sends messages only over the connections that it dialed. On accepted connections it
 /// only receives. Everything runs on one event loop of the group. `onEvent` is also called on that loop, in order, and
-/// must not block. Messages may be lost whenever a link breaks, but are never duplicated. On a busy link, a message may
-/// overtake earlier ones: see `PeerOutbox`.
+/// must not block. Messages may be lost whenever a link breaks, but are never duplicated. A message may overtake an
+/// earlier one that is large, or that waits on a busy link. Messages of one `PeerMessage.Flow` keep their order unless
+/// they are large or urgent: see `PeerOutbox`.
 ///
 /// `shutdown` must be called before the last reference is released.
 public final class PeerNetwork: PeerTransport {

@@ -45,7 +45,7 @@ extension PeerReader {
     }
 
     /// Reads a replication message, which passes between a partition's state machines. Returns `nil` if it contains a
-    /// corrupt record.
+    /// corrupt record, except for a `predecessor` message, which only loses its history.
     @inline(__always)
     private mutating func machineMessage(_ tag: PeerTag) throws(PeerCodecError) -> Message? {
         switch tag {

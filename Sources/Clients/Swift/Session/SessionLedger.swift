@@ -48,7 +48,7 @@ struct SessionLedger: Sendable {
     }
 
     func holds(_ key: Key) -> Bool { heldKeys[key]?.isDeleteRequested == false }
-    /// Whether the key may still have the session's value: it is held, or has a step in flight.
+    /// Whether the session still has to delete the key: it is held, or has a step in flight.
     func needsDelete(_ key: Key) -> Bool { heldKeys[key] != nil || inFlightKeys.contains(key) }
 
     mutating func expireOverdueKeys(_ now: Instant) {

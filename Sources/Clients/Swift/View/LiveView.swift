@@ -53,8 +53,8 @@ public struct LiveView: AsyncSequence, Sendable {
     /// A snapshot of all entries. Cost: O(1), but the next change copies all entries if the snapshot is still in use.
     public var snapshot: ViewSnapshot { state.read(\.snapshot) }
 
-    /// Whether the view is connected, and up to date with the changes of all partitions. An unresponsive server is
-    /// detected after 10 s.
+    /// Whether the view is connected, has caught up, and is following all partitions. It may still lag behind the
+    /// latest writes. An unresponsive server is detected after 10 s.
     public var isCurrent: Bool { state.read(\.isCurrent) }
 
     /// The error that ended the view, or else the latest error since the view was last current.

@@ -12,7 +12,8 @@ struct Sync: Sendable {
     /// The comparison of recent changes, which comes first.
     var comparison: RecentComparison?
     /// The recently changed keys that still have to be resolved, with the participants' versions of them, in descending
-    /// key order. They move to `unresolvedKeys` if resolving them has to wait.
+    /// key order. They are taken from here while `unresolvedKeys` is below the sync window, and move there unless they
+    /// can be resolved immediately.
     var keysToResolve: [KeyVersions] = []
     /// Whether the loop that resolves the recently changed keys is running, so that it is not reentered.
     var isResolvingKeys = false
@@ -44,7 +45,7 @@ struct Sync: Sendable {
     }
 
     /// A key and the participants' versions of it, as (member index, version). A participant that has no record of the
-    /// key is omitted.
+    /// key, or that abstained from the page, is omitted.
     struct KeyVersions: Sendable {
         let key: Key
         let versions: [(Int, Version)]

@@ -11,7 +11,7 @@ struct WatchedPrefixes: Sendable {
     static let maximumBytes = 64 << 10
 
     /// The watched prefixes, each with the time of its last watch request. For each prefix, `entries` has every dropped
-    /// change whose version is newer than the prefix's `logStart`.
+    /// change whose version is newer than the prefix's `floor`.
     private var prefixes: [[UInt8]: (floor: Version, requestedAt: UInt64)] = [:]
     /// The dropped changes of the watched prefixes, in ascending order of versions.
     private var entries: [ChosenChange] = []

@@ -102,7 +102,8 @@ struct Proposals: Sendable {
 
     mutating func markResent(_ sequence: UInt64, now: UInt64) { entries[position(sequence)].sentAt = now }
 
-    /// Makes every retained proposal overdue, so that it is resent at the next opportunity to the members that lack it.
+    /// Makes every retained proposal overdue, so that `Leadership.resendProposals` does not wait for its resend
+    /// timeout.
     mutating func resendSoon() {
         for position in trimmedCount..<entries.count { entries[position].sentAt = 0 }
     }

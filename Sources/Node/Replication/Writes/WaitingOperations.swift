@@ -14,7 +14,8 @@ struct WaitingOperation: Sendable {
     /// The first confirmation round in which the leader sent its versions of the operation's keys to other replicas for
     /// verification (`VersionClaim`); 0 if it has sent none yet.
     var firstClaimRound: UInt64 = 0
-    /// The number of the operation's keys that have been added to a `VersionClaim` so far.
+    /// The number of the operation's keys that `deferForVersionClaim` has processed so far, whether or not it added
+    /// them to a `VersionClaim`.
     var claimedKeyCount: Int = 0
 }
 
