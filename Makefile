@@ -116,7 +116,8 @@ $(PLUGINS)/libkv_tiny.so: Sources/Backends/PluginExamples/tiny/kv_tiny.c $(PLUGI
 $(PLUGINS)/libkv_page.so: Sources/Backends/PluginExamples/page/kv_page.c $(PLUGIN_HEADER)
 	$(call build_plugin,$(CC),-pthread)
 
-$(PLUGINS)/libkv_rocksdb.so: Sources/Backends/PluginExamples/rocksdb/kv_rocksdb.cc $(PLUGIN_HEADER)
+$(PLUGINS)/libkv_rocksdb.so: Sources/Backends/PluginExamples/rocksdb/kv_rocksdb.cc $(PLUGIN_HEADER) \
+		$(wildcard Sources/Backends/PluginExamples/rocksdb/*.h)
 	$(call build_plugin,$(CXX) -std=c++17,-lrocksdb -pthread)
 
 .PHONY: test
@@ -293,7 +294,7 @@ availability: fault-dependencies ## Measure failover time and compare it with et
 
 # The releases to upgrade from, newest first. Each binary is built once and kept, unless RELEASED_KV names an existing one.
 # For one release: make upgrade-test RELEASED=f6fa3a7
-RELEASED := 1d1fc10 06ab406 64eeeae 7e3bfc3 f6fa3a7
+RELEASED := ab016f5 1d1fc10 06ab406 64eeeae 7e3bfc3 f6fa3a7
 RELEASED_KV ?= $(RELEASED:%=.build/releases/%/kv)
 
 # All releases share one build directory, so that their dependencies are compiled once.
