@@ -118,7 +118,7 @@ $(PLUGINS)/libkv_page.so: Sources/Backends/PluginExamples/page/kv_page.c $(PLUGI
 
 $(PLUGINS)/libkv_rocksdb.so: Sources/Backends/PluginExamples/rocksdb/kv_rocksdb.cc $(PLUGIN_HEADER) \
 		$(wildcard Sources/Backends/PluginExamples/rocksdb/*.h)
-	$(call build_plugin,$(CXX) -std=c++17,-lrocksdb -pthread)
+	$(call build_plugin,$(CXX) -std=c++20,-lrocksdb -pthread)
 
 .PHONY: test
 test: test-dependencies debug-tests ## Build and run the unit tests and a short test of real processes

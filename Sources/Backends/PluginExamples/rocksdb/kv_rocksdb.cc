@@ -15,19 +15,19 @@
  * In RocksDB's log of what was written last, a power cut can leave the end of a batch without its beginning, which looks
  * like damage. To tell them apart the file `rocksdb/acknowledged` has the sequence number of the last batch that was
  * acknowledged, u64 in the byte order of the machine, not synced: the log is read up to the first place that makes no sense,
- * and open fails with KV_DAMAGED when that was before the number.
+ * and open fails with KV_DAMAGED when that was before the number. A second u64 is the estimate `Events::garbage`.
  *
  * Memory is bounded by the options in `declarations`: the block cache, which also holds indexes and filters, and two
  * memtables. RocksDBPlugin.swift repeats the declarations for the type `rocksdb`, and a test compares the two.
  */
 #include "kv_backend.h"
+#include "reclaimer.h"
 
 #include <rocksdb/cache.h>
 #include <rocksdb/convenience.h>
 #include <rocksdb/db.h>
 #include <rocksdb/env.h>
 #include <rocksdb/filter_policy.h>
-#include <rocksdb/listener.h>
 #include <rocksdb/options.h>
 #include <rocksdb/table.h>
 #include <rocksdb/write_batch.h>
@@ -40,49 +40,31 @@
 #include <cstdlib>
 #include <cstring>
 #include <exception>
-#include <dirent.h>
 #include <fcntl.h>
 #include <memory>
 #include <set>
 #include <string>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 #include <unordered_map>
+#include <utility>
 #include <vector>
 
-using rocksdb::Slice;
-using rocksdb::Status;
-
-struct kv_store {
-    std::string folder;
-    rocksdb::Options options;
-    std::unique_ptr<rocksdb::DB> db;
-    /* The default one and `counts`. */
-    std::vector<rocksdb::ColumnFamilyHandle *> families;
-    /* How many there are in each partition; seen by apply alone. */
+struct kv_store : Store {
+    /* The number of records in each partition, as of the opening `counted_opening`. Only apply uses them. */
     std::vector<uint64_t> records;
+    uint64_t counted_opening = 0;
     std::atomic<uint64_t> total{0};
-    /* After a full disk RocksDB refuses to write until it is told to go on. */
-    bool is_stopped = false;
-    /* rocksdb/acknowledged */
-    int acknowledged = -1;
-
-    Status close() {
-        for (auto *family : families) db->DestroyColumnFamilyHandle(family);
-        families.clear();
-        return db ? db->Close() : Status::OK();
-    }
-
-    ~kv_store() {
-        close().PermitUncheckedError();
-        if (acknowledged >= 0) ::close(acknowledged);
-    }
+    /* Whether the last batch failed for lack of space. */
+    bool was_full = false;
+    Reclaimer reclaimer{*this};
 };
 
 namespace {
 
 constexpr size_t PREFIX = 5;
+/* The host deletes a record by overwriting it with a header that is no longer than this. */
+constexpr size_t TOMBSTONE_BYTES = 64;
 
 int32_t fail(kv_error *error, int32_t code, const std::string &message, const std::string &cause = "") {
     std::snprintf(error->message, sizeof error->message, "%s", message.c_str());
@@ -97,8 +79,6 @@ int32_t fail_of_system(kv_error *error, const std::string &message) {
     const bool is_locked = number == EROFS || number == EACCES || number == EPERM;
     return fail(error, is_locked ? KV_READ_ONLY : KV_IO, message, cause);
 }
-
-bool is_full(const Status &status) { return status.IsNoSpace() || status.subcode() == Status::SubCode::kSpaceLimit; }
 
 int32_t fail_of(kv_error *error, const Status &status, const std::string &doing) {
     const std::string text = status.ToString();
@@ -136,15 +116,6 @@ std::string end_of(char space, uint32_t partition) {
 }
 
 /* Opening. */
-
-/* RocksDB would look every few seconds whether a full disk has room for a whole write buffer again; apply asks instead,
- * when there is something to write. */
-class NoRecovery : public rocksdb::EventListener {
-  public:
-    void OnErrorRecoveryBegin(rocksdb::BackgroundErrorReason, Status, bool *is_automatic) override {
-        *is_automatic = false;
-    }
-};
 
 /* Status says what is wrong. RocksDB's own writes on to a file that it couldn't write to, which ends the process where the
  * library was built with assertions, as Debian's is. */
@@ -219,15 +190,19 @@ int32_t configure(const kv_open *request, rocksdb::Options *options, kv_error *e
     if (code == KV_OK) code = parse_compression(values[COMPRESSION], &options->compression, error);
     if (code != KV_OK) return code;
     options->table_factory.reset(new_table_factory(cache_bytes));
-    options->write_buffer_size = write_buffer_bytes;
+    /* The reserve is as large as the largest file, so a small volume gets small files. */
+    const uint64_t file_limit = std::max(MIB, Volume(request->path).size / 32);
+    options->write_buffer_size = std::min(write_buffer_bytes, file_limit);
+    options->target_file_size_base = std::min(64 * MIB, file_limit);
+    options->max_bytes_for_level_base = 4 * options->target_file_size_base;
+    options->max_compaction_bytes = 25 * options->target_file_size_base;
     /* A log is kept until both column families have flushed it, and `counts` fills slowly. The default limit is 16
      * memtables, all of which a restart would have to read. */
-    options->max_total_wal_size = 2 * write_buffer_bytes;
-    options->max_manifest_file_size = 16 << 20;
+    options->max_total_wal_size = 2 * options->write_buffer_size;
+    options->max_manifest_file_size = std::min(16 * MIB, file_limit);
     options->create_missing_column_families = true;
-    /* What this mode might forget is found out by open_store. */
+    /* What this mode might forget is found out with the file `acknowledged`. */
     options->wal_recovery_mode = rocksdb::WALRecoveryMode::kPointInTimeRecovery;
-    options->listeners.push_back(std::make_shared<NoRecovery>());
     /* Room is taken when it is needed: otherwise a disk seems full early. */
     options->allow_fallocate = false;
     options->info_log = std::make_shared<NoLog>();
@@ -251,7 +226,10 @@ int32_t make_folder(const kv_open *request, const std::string &folder, kv_error 
 }
 
 int32_t load_counts(kv_store *store, kv_error *error) {
-    std::unique_ptr<rocksdb::Iterator> each(store->db->NewIterator(rocksdb::ReadOptions(), store->families[1]));
+    const auto database = store->current();
+    std::unique_ptr<rocksdb::Iterator> each(database->db->NewIterator(rocksdb::ReadOptions(), database->families[1]));
+    uint64_t total = 0;
+    std::fill(store->records.begin(), store->records.end(), 0);
     for (each->SeekToFirst(); each->Valid(); each->Next()) {
         const Slice key = each->key(), value = each->value();
         uint32_t partition = 0;
@@ -264,85 +242,46 @@ int32_t load_counts(kv_store *store, kv_error *error) {
         for (size_t i = sizeof(uint64_t); i > 0; i--) {
             store->records[partition] = store->records[partition] << 8 | static_cast<uint8_t>(value[i - 1]);
         }
-        store->total += store->records[partition];
+        total += store->records[partition];
     }
-    return each->status().ok() ? KV_OK : fail_of(error, each->status(), "cannot read the number of records");
-}
-
-/* Sets *number to the sequence number of the last acknowledged batch, or to 0 if none is known. */
-int32_t read_acknowledged(kv_store *store, uint64_t *number, kv_error *error) {
-    store->acknowledged = open((store->folder + "/acknowledged").c_str(), O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
-    const ssize_t size = store->acknowledged < 0 ? -1 : pread(store->acknowledged, number, sizeof *number, 0);
-    if (size < 0) return fail_of_system(error, "cannot read the file rocksdb/acknowledged");
-    /* A shorter one is from before the first batch, or from before a power cut. */
-    if (size < static_cast<ssize_t>(sizeof *number)) *number = 0;
+    if (!each->status().ok()) return fail_of(error, each->status(), "cannot read the number of records");
+    store->total = total;
+    store->counted_opening = store->openings;
     return KV_OK;
 }
 
-int32_t fail_of_lost_writes(kv_error *error, const std::string &cause = "") {
-    return fail(
-        error, KV_DAMAGED,
-        "the database has lost its latest writes; move the data directory away, and follow `kv status`", cause);
-}
-
-/* A process that was killed leaves files that the next one sees and no disk has. RocksDB reads them, and removes what they
- * replace before it has written them again. */
-int32_t sync_files(const std::string &folder, kv_error *error) {
-    DIR *entries = opendir(folder.c_str());
-    bool is_durable = entries != nullptr;
-    while (is_durable) {
-        /* Stays 0 at the folder's end. */
-        errno = 0;
-        const dirent *entry = readdir(entries);
-        if (entry == nullptr) {
-            is_durable = errno == 0;
-            break;
-        }
-        /* Closing any descriptor of this file would release the lock of a store that this process has open. */
-        if (std::strcmp(entry->d_name, "LOCK") == 0) continue;
-        const int file = openat(dirfd(entries), entry->d_name, O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
-        is_durable = file >= 0 && fsync(file) == 0;
-        if (file >= 0) close(file);
+/* RocksDB has no codes for these causes. */
+int32_t fail_to_open(kv_error *error, const Status &status) {
+    const std::string text = status.ToString();
+    const auto mentions = [&](const char *part) { return text.find(part) != std::string::npos; };
+    if (mentions("lock hold by current process") || mentions("While lock file")) {
+        return fail(error, KV_IN_USE, "another store has the database open", text);
     }
-    const int32_t code = is_durable ? KV_OK : fail_of_system(error, "cannot sync the files in the rocksdb directory");
-    if (entries != nullptr) closedir(entries);
-    return code;
+    const bool lacks_current = status.IsInvalidArgument() && mentions("create_if_missing");
+    if (lacks_current || mentions(LOST_WRITES)) {
+        return fail(
+            error, KV_DAMAGED, std::string(LOST_WRITES) + "; move the data directory away, and follow `kv status`",
+            lacks_current ? "rocksdb/CURRENT is missing" : "");
+    }
+    for (int number : {EROFS, EACCES, EPERM}) {
+        if (mentions(std::strerror(number))) return fail(error, KV_READ_ONLY, "cannot open the database: " + text);
+    }
+    return fail_of(error, status, "cannot open the database");
 }
 
 int32_t open_store(const kv_open *request, kv_store **result, kv_error *error) {
     return guarded(error, KV_IO, [&] {
         auto store = std::make_unique<kv_store>();
-        store->folder = std::string(request->path) + "/rocksdb";
+        store->directory = std::string(request->path) + "/rocksdb";
         store->records.resize(request->partitions);
         int32_t code = configure(request, &store->options, error);
-        if (code == KV_OK) code = make_folder(request, store->folder, error);
-        if (code == KV_OK) code = sync_files(store->folder, error);
-        uint64_t acknowledged = 0;
-        if (code == KV_OK) code = read_acknowledged(store.get(), &acknowledged, error);
+        if (code == KV_OK) code = make_folder(request, store->directory, error);
         if (code != KV_OK) return code;
-        /* If only CURRENT is missing, a new database would delete the table files of the old one. */
-        store->options.create_if_missing = acknowledged == 0;
-        rocksdb::ColumnFamilyOptions counts(store->options);
-        counts.write_buffer_size = std::min<size_t>(counts.write_buffer_size, 4 << 20);
-        rocksdb::DB *db = nullptr;
-        const Status status = rocksdb::DB::Open(
-            store->options, store->folder,
-            {{rocksdb::kDefaultColumnFamilyName, store->options}, {"counts", counts}}, &store->families, &db);
-        if (!status.ok()) {
-            /* There is no code for it. */
-            const std::string text = status.ToString();
-            const bool is_in_use = text.find("lock hold by current process") != std::string::npos ||
-                                   text.find("While lock file") != std::string::npos;
-            if (is_in_use) return fail(error, KV_IN_USE, "another store has the database open", text);
-            if (status.IsInvalidArgument() && text.find("create_if_missing") != std::string::npos) {
-                return fail_of_lost_writes(error, "rocksdb/CURRENT is missing");
-            }
-            return fail_of(error, status, "cannot open the database");
-        }
-        store->db.reset(db);
-        if (acknowledged > db->GetLatestSequenceNumber()) return fail_of_lost_writes(error);
-        code = load_counts(store.get(), error);
-        if (code == KV_OK) *result = store.release();
+        const Status status = store->open();
+        code = status.ok() ? load_counts(store.get(), error) : fail_to_open(error, status);
+        if (code != KV_OK) return code;
+        store->reclaimer.start();
+        *result = store.release();
         return code;
     });
 }
@@ -353,10 +292,10 @@ int32_t read_value(
     kv_store *store, uint32_t space, uint32_t partition, kv_span key, size_t, kv_sink sink, void *context, kv_error *error
 ) {
     return guarded(error, KV_IO, [&] {
+        const auto database = store->current();
         rocksdb::PinnableSlice value;
         const std::string full = full_key(static_cast<char>(space), partition, slice(key));
-        const Status status =
-            store->db->Get(rocksdb::ReadOptions(), store->db->DefaultColumnFamily(), full, &value);
+        const Status status = database->db->Get(rocksdb::ReadOptions(), database->families[0], full, &value);
         if (status.IsNotFound()) return static_cast<int32_t>(KV_OK);
         if (!status.ok()) return fail_of(error, status, "cannot read a value");
         sink(context, span(value));
@@ -372,7 +311,8 @@ int32_t scan(kv_store *store, const kv_scan *request, kv_visit visit, void *cont
         const Slice bound(end);
         rocksdb::ReadOptions options;
         options.iterate_upper_bound = &bound;
-        std::unique_ptr<rocksdb::Iterator> each(store->db->NewIterator(options));
+        const auto database = store->current();
+        std::unique_ptr<rocksdb::Iterator> each(database->db->NewIterator(options));
         each->Seek(std::max(after, prefix));
         if (each->Valid() && each->key() == Slice(after)) each->Next();
         for (; each->Valid() && each->key().starts_with(prefix); each->Next()) {
@@ -389,30 +329,48 @@ int32_t scan(kv_store *store, const kv_scan *request, kv_visit visit, void *cont
 /* Keeps the number of records exact: looks each key up, in what the batch did to it before and then in the database. */
 class Counter {
   public:
-    explicit Counter(kv_store *store) : store(store), records(store->records) {}
+    /* The size of the stored records that the batch replaces or deletes. */
+    uint64_t replaced_bytes = 0;
+    /* Whether the batch has records other than tombstones. */
+    bool has_values = false;
 
-    void wipe(uint32_t partition) {
+    explicit Counter(kv_store *store) : store(store), database(store->current()), records(store->records) {}
+
+    Status wipe(uint32_t partition) {
         wiped.insert(partition);
-        const std::string begin = full_key(KV_RECORDS, partition);
+        const std::string begin = full_key(KV_RECORDS, partition), end = end_of(KV_RECORDS, partition);
         for (auto each = touched.begin(); each != touched.end();) {
             each = each->first.compare(0, PREFIX, begin) == 0 ? touched.erase(each) : std::next(each);
         }
         set(partition, 0);
+        const rocksdb::Range range(begin, end);
+        rocksdb::SizeApproximationOptions everywhere;
+        everywhere.include_memtables = true;
+        uint64_t bytes = 0;
+        const Status status = database->db->GetApproximateSizes(everywhere, database->families[0], &range, 1, &bytes);
+        replaced_bytes += bytes;
+        return status;
     }
 
-    Status change(uint32_t partition, const std::string &key, bool is_put) {
+    /* Sets *is_stored if the database already has exactly this record. */
+    Status change(const kv_operation &operation, const std::string &key, bool *is_stored) {
+        const uint32_t partition = operation.partition;
+        const bool is_put = operation.kind == KV_PUT;
         bool was_there = false;
         const auto known = touched.find(key);
         if (known != touched.end()) {
             was_there = known->second;
         } else if (wiped.count(partition) == 0) {
             rocksdb::PinnableSlice value;
-            const Status status =
-                store->db->Get(rocksdb::ReadOptions(), store->db->DefaultColumnFamily(), key, &value);
+            const Status status = database->db->Get(rocksdb::ReadOptions(), database->families[0], key, &value);
             /* A damaged record is one too, and what replaces it heals it. */
             if (!status.ok() && !status.IsNotFound() && !status.IsCorruption()) return status;
             was_there = !status.IsNotFound();
+            *is_stored = is_put && status.ok() && value == slice(operation.value);
+            if (*is_stored) return status;
+            if (was_there) replaced_bytes += key.size() + value.size();
         }
+        has_values = has_values || (is_put && operation.value.count > TOMBSTONE_BYTES);
         touched[key] = is_put;
         if (is_put && !was_there) set(partition, records[partition] + 1);
         /* An absent key in a corrupt block counts as present, so the count can already be 0. */
@@ -426,7 +384,7 @@ class Counter {
             for (int shift = 0; shift < 64; shift += 8) {
                 value.push_back(static_cast<char>(records[partition] >> shift & 0xFF));
             }
-            const Status status = batch->Put(store->families[1], full_key(0, partition), value);
+            const Status status = batch->Put(database->families[1], full_key(0, partition), value);
             if (!status.ok()) return status;
         }
         return Status::OK();
@@ -444,6 +402,7 @@ class Counter {
     }
 
     kv_store *store;
+    const std::shared_ptr<Database> database;
     std::vector<uint64_t> records;
     std::unordered_map<std::string, bool> touched;
     std::set<uint32_t> wiped, changed;
@@ -451,126 +410,87 @@ class Counter {
 
 Status add(const kv_operation &operation, rocksdb::WriteBatch *batch, Counter *counter) {
     if (operation.kind == KV_WIPE) {
-        counter->wipe(operation.partition);
         for (char space : {KV_RECORDS, KV_METADATA}) {
             const Status status =
                 batch->DeleteRange(full_key(space, operation.partition), end_of(space, operation.partition));
             if (!status.ok()) return status;
         }
-        return Status::OK();
+        return counter->wipe(operation.partition);
     }
     const std::string key = full_key(static_cast<char>(operation.space), operation.partition, slice(operation.key));
     if (operation.space == KV_RECORDS) {
-        const Status status = counter->change(operation.partition, key, operation.kind == KV_PUT);
-        if (!status.ok()) return status;
+        bool is_stored = false;
+        const Status status = counter->change(operation, key, &is_stored);
+        /* On a full disk, the host repeats all batches of a flush until the last one fits. */
+        if (!status.ok() || is_stored) return status;
     }
     return operation.kind == KV_PUT ? batch->Put(key, slice(operation.value)) : batch->Delete(key);
 }
 
-/* After a full disk RocksDB replaces the log that it couldn't write to when it flushes its buffers; with nothing in them it
- * would keep that log, and could never write again. So they get a mark, which is in no log. */
-Status fill_buffer(kv_store *store) {
-    uint64_t entries = 0;
-    store->db->GetIntProperty(store->families[1], rocksdb::DB::Properties::kNumEntriesActiveMemTable, &entries);
-    if (entries > 0) return Status::OK();
-    rocksdb::WriteOptions options;
-    options.disableWAL = true;
-    return store->db->Delete(options, store->families[1], Slice());
-}
-
-/* Whether a full disk has room for the buffers again. Each attempt to go on without is one to flush the same buffer twice,
- * which a library with assertions takes for a mistake when there are wipes in it. */
-bool has_room(kv_store *store) {
-    struct statvfs disk;
-    uint64_t buffers = 0;
-    store->db->GetIntProperty(rocksdb::DB::Properties::kCurSizeAllMemTables, &buffers);
-    return statvfs(store->folder.c_str(), &disk) != 0 || disk.f_blocks == 0 || disk.f_bavail * disk.f_frsize > buffers;
+Status write_batch(kv_store *store, const kv_operation *operations, size_t count) {
+    rocksdb::WriteBatch batch;
+    Counter counter(store);
+    Status status;
+    for (size_t i = 0; i < count && status.ok(); i++) status = add(operations[i], &batch, &counter);
+    if (status.ok()) status = counter.write(&batch);
+    if (!status.ok() || batch.Count() == 0) return status;
+    status = store->admit(batch.GetDataSize());
+    /* Deletes may take the last free bytes, because they lead to more. */
+    if (is_full(status) && !counter.has_values && !store->events->is_stopped) status = Status::OK();
+    if (status.ok()) status = store->write(&batch, counter.replaced_bytes);
+    if (status.ok()) counter.commit();
+    return status;
 }
 
 int32_t apply(kv_store *store, const kv_operation *operations, size_t count, kv_error *error) {
-    return guarded(error, KV_POISONED, [&] {
-        if (store->is_stopped) {
-            if (!has_room(store)) return fail(error, KV_FULL, "the disk is still full; free some space");
-            const Status status = store->db->Resume();
-            if (!status.ok()) {
-                const int32_t code = fail_of(error, status, "the database cannot resume after a full disk");
-                return code == KV_FULL ? code : static_cast<int32_t>(KV_POISONED);
-            }
-            store->is_stopped = false;
+    return guarded(error, KV_POISONED, [&]() -> int32_t {
+        const std::lock_guard<std::mutex> lock(store->writer);
+        Status status = store->resume();
+        if (status.ok() && store->counted_opening != store->openings && load_counts(store, error) != KV_OK) return KV_POISONED;
+        if (status.ok()) status = write_batch(store, operations, count);
+        /* The failed batch may be complete in the log. If so, it must become visible now, and not at some later time. */
+        if (is_full(status)) {
+            const Status settled = store->settle();
+            if (!settled.ok()) status = settled;
         }
-        rocksdb::WriteBatch batch;
-        Counter counter(store);
-        for (size_t i = 0; i < count; i++) {
-            const Status status = add(operations[i], &batch, &counter);
-            if (!status.ok()) {
-                fail_of(error, status, "cannot look up the keys of a batch");
-                return static_cast<int32_t>(KV_POISONED);
-            }
-        }
-        Status status = counter.write(&batch);
-        rocksdb::WriteOptions options;
-        options.sync = true;
-        if (status.ok()) status = fill_buffer(store);
-        if (status.ok()) status = store->db->Write(options, &batch);
-        if (status.ok()) {
-            counter.commit();
-            const uint64_t number = store->db->GetLatestSequenceNumber();
-            if (pwrite(store->acknowledged, &number, sizeof number, 0) != sizeof number) {
-                /* The batch is on the disk. An older number only says less. */
-            }
-            return static_cast<int32_t>(KV_OK);
-        }
-        const int32_t code = fail_of(error, status, "cannot write a batch");
-        store->is_stopped = code == KV_FULL;
-        return code == KV_FULL ? code : static_cast<int32_t>(KV_POISONED);
+        const bool was_full = std::exchange(store->was_full, is_full(status));
+        if (status.ok()) return KV_OK;
+        if (was_full && is_full(status)) return fail(error, KV_FULL, "the disk is still full; free some space", status.ToString());
+        return fail_of(error, status, "cannot write a batch") == KV_FULL ? KV_FULL : KV_POISONED;
     });
 }
 
 /* Figures and the end. */
 
-/* Adds the sizes of the logs and RocksDB's other small files. It reports those of the many table files itself. */
-int32_t add_other_files(const std::string &folder, uint64_t *bytes, kv_error *error) {
-    std::unique_ptr<DIR, int (*)(DIR *)> entries(opendir(folder.c_str()), closedir);
-    while (entries != nullptr) {
-        errno = 0;
-        const dirent *entry = readdir(entries.get());
-        if (entry == nullptr && errno == 0) return KV_OK;
-        if (entry == nullptr) break;
-        if (entry->d_name[0] == '.' || Slice(entry->d_name).ends_with(".sst")) continue;
-        struct stat file;
-        if (fstatat(dirfd(entries.get()), entry->d_name, &file, AT_SYMLINK_NOFOLLOW) == 0) *bytes += file.st_size;
-        else if (errno != ENOENT) break;
-    }
-    return fail_of_system(error, "cannot list the rocksdb directory");
-}
-
 int32_t statistics(kv_store *store, kv_statistics *statistics, kv_error *error) {
     return guarded(error, KV_IO, [&] {
-        const struct {
-            const char *name, *property;
-        } figures[] = {
-            {"sorted_bytes", "rocksdb.total-sst-files-size"},
-            {"buffer_bytes", "rocksdb.cur-size-all-mem-tables"},
-            {"cache_used_bytes", "rocksdb.block-cache-usage"},
-            {"pending_compaction_bytes", "rocksdb.estimate-pending-compaction-bytes"},
-            {"background_errors", "rocksdb.background-errors"},
+        const auto database = store->current();
+        const std::pair<const char *, uint64_t> figures[] = {
+            {"sorted_bytes", database->property("rocksdb.total-sst-files-size")},
+            {"buffer_bytes", database->buffered_bytes()},
+            {"cache_used_bytes", database->property("rocksdb.block-cache-usage")},
+            {"pending_compaction_bytes", database->property("rocksdb.estimate-pending-compaction-bytes")},
+            {"background_errors", database->property("rocksdb.background-errors") + store->reclaimer.errors},
+            {"reserve_bytes", store->reserve.size()},
         };
-        for (const auto &figure : figures) {
+        for (const auto &[name, value] : figures) {
             kv_figure *target = &statistics->figures[statistics->figure_count++];
-            std::snprintf(target->name, sizeof target->name, "%s", figure.name);
-            store->db->GetIntProperty(figure.property, &target->value);
+            std::snprintf(target->name, sizeof target->name, "%s", name);
+            target->value = value;
         }
         statistics->keys = store->total;
-        store->db->GetAggregatedIntProperty(rocksdb::DB::Properties::kTotalSstFilesSize, &statistics->bytes_on_disk);
-        return add_other_files(store->folder, &statistics->bytes_on_disk, error);
+        database->db->GetAggregatedIntProperty(rocksdb::DB::Properties::kTotalSstFilesSize, &statistics->bytes_on_disk);
+        const Status status = add_file_sizes(store->directory, false, &statistics->bytes_on_disk);
+        return status.ok() ? static_cast<int32_t>(KV_OK) : fail_of(error, status, "cannot measure the database");
     });
 }
 
 int32_t close_store(kv_store *store, kv_error *error) {
     return guarded(error, KV_IO, [&] {
         std::unique_ptr<kv_store> last(store);
+        last->reclaimer.stop();
         /* Spares the next open to read the log; if it fails the data is in the log all the same. */
-        last->db->Flush(rocksdb::FlushOptions(), last->families).PermitUncheckedError();
+        last->flush().PermitUncheckedError();
         const Status status = last->close();
         return status.ok() ? static_cast<int32_t>(KV_OK) : fail_of(error, status, "cannot close the database");
     });
@@ -579,14 +499,21 @@ int32_t close_store(kv_store *store, kv_error *error) {
 int32_t destroy(kv_store *store, kv_error *error) {
     return guarded(error, KV_IO, [&] {
         std::unique_ptr<kv_store> last(store);
+        last->reclaimer.stop();
         Status status = last->close();
-        last->db.reset();
-        if (unlink((last->folder + "/acknowledged").c_str()) != 0 && errno != ENOENT) {
-            return fail_of_system(error, "cannot remove the file rocksdb/acknowledged");
+        for (const char *name : {"/acknowledged", RESERVE_FILE}) {
+            if (unlink((last->directory + name).c_str()) != 0 && errno != ENOENT) {
+                return fail_of_system(error, std::string("cannot remove the file rocksdb") + name);
+            }
         }
-        if (status.ok()) status = rocksdb::DestroyDB(last->folder, last->options);
-        if (!status.ok()) return fail_of(error, status, "cannot remove the database");
-        if (rmdir(last->folder.c_str()) != 0 && errno != ENOENT) {
+        if (status.ok()) status = rocksdb::DestroyDB(last->directory, last->options);
+        /* DestroyDB ignores a directory that it cannot list. */
+        std::vector<std::string> left;
+        if (status.ok()) status = list_own_files(last->directory, &left);
+        if (status.ok() && !left.empty()) status = Status::IOError(left[0] + " is left");
+        if (!status.ok() && !status.IsNotFound()) return fail_of(error, status, "cannot remove the database");
+        /* The directory stays if a user has files in it. */
+        if (rmdir(last->directory.c_str()) != 0 && errno != ENOENT && errno != ENOTEMPTY) {
             return fail_of_system(error, "cannot remove the rocksdb directory");
         }
         return static_cast<int32_t>(KV_OK);
