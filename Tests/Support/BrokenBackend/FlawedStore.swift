@@ -13,7 +13,7 @@ public final class FlawedStore: ByteStore {
         case keepsPointer, cutsAtZero, sharesBuffer, cutsValues, cutsKeys, ignoresCase
         case absentIsError, absentIsEmpty, absentIsNext
         case onlyInserts, deleteStoresEmpty, absentDeleteFails, limitsBatches, dropsLongBatches
-        case keepsExternalData
+        case keepsExternalData, splitsLongBatches
     }
 
     private typealias Entry = (key: [UInt8], value: [UInt8])
@@ -100,7 +100,8 @@ public final class FlawedStore: ByteStore {
         if flaw == .remembersFullDisk, let error = lastError.withLock({ $0 }) { throw error }
         if flaw == .limitsBatches, batch.count > 16_383 { throw StorageError(.io, "too many SQL variables") }
         let batch = flaw == .dropsLongBatches ? Array(batch.prefix(100_000)) : batch
-        for part in flaw == .commitsEachKey ? batch.map({ [$0] }) : [batch] {
+        let limit = flaw == .commitsEachKey ? 1 : flaw == .splitsLongBatches ? 159_999 : max(1, batch.count)
+        for part in stride(from: 0, to: batch.count, by: limit).map({ batch[$0...].prefix(limit) }) {
             var next = entries.withLock { $0 }
             for (key, value) in part { try change(stored(key), value, in: &next) }
             do throws(StorageError) {

@@ -33,6 +33,11 @@ import Testing
             withKnownIssue("a container may forbid tracing", isIntermittent: true) { Issue.record("\(why)") }
         } else if case .skipped(let why) = outcome, subject.library != nil, why.contains("makes no call") {
             // For example, a backend that never removes a file cannot have that call fail.
+        } else if outcome == .skipped("the backend does not declare atomic batches") {
+            let directory = try TestDirectory()
+            let backend = try subject.open(directory)
+            #expect(!backend.capabilities.atomicBatches)
+            try backend.close()
         } else {
             #expect(outcome == .passed)
         }

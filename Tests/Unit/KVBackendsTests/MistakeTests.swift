@@ -27,6 +27,7 @@ import Testing
     private static let underFaults: [(FlawedStore.Flaw, Mistake, String)] = [
         (.noSync, .tornWrite, "after a power cut"), (.noDirectorySync, .noSync, "after a power cut"),
         (.commitsEachKey, .notAtomic, "after a power cut"),
+        (.splitsLongBatches, .notAtomic, "a node's largest batch is atomic"),
         (.readsWaitForWrites, .readsWait, "reads go on while"),
         (.remembersFullDisk, .permanentError, "no space for a single call"),
     ]

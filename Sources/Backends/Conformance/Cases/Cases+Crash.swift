@@ -14,5 +14,8 @@ extension ConformanceSuite {
         ) { store in
             try RestartAfterKill(store).run()
         },
+        ConformanceCase("a node's largest batch is atomic when the power fails", needs: .worker) { store in
+            try LargestBatch.check(store)
+        },
     ]
 }

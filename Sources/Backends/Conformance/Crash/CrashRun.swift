@@ -13,7 +13,7 @@ struct CrashRun {
 
     func run() throws {
         let workload = Workload(seed: suite.seed, isLong: suite.isLong)
-        let trace = try recordTrace()
+        let trace = try suite.recordTrace(of: .workload)
         let model = CrashModel(trace)
         guard model.acknowledgedBatchCount(at: trace.events.count) == workload.batches.count else {
             throw ConformanceFailure("the worker did not see all batches acknowledged")
@@ -31,19 +31,20 @@ struct CrashRun {
             }
         }
     }
-
-    private func recordTrace() throws -> DiskTrace {
-        let scratch = try ScratchDirectory(in: suite.temporaryFolder)
-        let directory = try scratch.makeEmptySubdirectory("store")
-        let recorder = try suite.makeRecorder(for: directory)
-        let job = suite.job(.workload, in: directory, isLong: suite.isLong)
-        try TracedRun.run(suite.worker, job, outputPathPrefix: "\(scratch.path)/worker", recorder)
-        if let gap = recorder.trace.gaps.first { throw ConformanceSkip("the trace is incomplete: \(gap)") }
-        return recorder.trace
-    }
 }
 
 extension ConformanceSuite {
+    /// Runs a job on a new store, and returns its changes to the disk.
+    func recordTrace(of kind: WorkerJob.Kind) throws -> DiskTrace {
+        let scratch = try ScratchDirectory(in: temporaryFolder)
+        let directory = try scratch.makeEmptySubdirectory("store")
+        let recorder = try makeRecorder(for: directory)
+        let job = job(kind, in: directory, isLong: isLong)
+        try TracedRun.run(worker, job, outputPathPrefix: "\(scratch.path)/worker", recorder)
+        if let gap = recorder.trace.gaps.first { throw ConformanceSkip("the trace is incomplete: \(gap)") }
+        return recorder.trace
+    }
+
     /// Creates a recorder for the changes in an existing directory.
     func makeRecorder(for directory: String) throws -> DiskRecorder {
         try DiskRecorder(directory: directory, rebuildableSuffixes: rebuildableFiles)

@@ -59,6 +59,7 @@ public struct ConformanceWorker: Sendable {
         do {
             switch job.kind {
             case .workload: try WorkloadRun(job: job, factory: factory).run()
+            case .largestBatch: try LargestBatch.apply(job, factory)
             case .restartAfterKill: try RestartRun(job: job, factory: factory).run()
             case .concurrentReads: try ConcurrentReadRun(job: job, factory: factory).run()
             case .faults: try FaultRun(job, factory).run()

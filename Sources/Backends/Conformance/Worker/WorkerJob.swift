@@ -6,6 +6,8 @@ struct WorkerJob {
     enum Kind: String {
         /// Applies the batches of a workload, and writes a mark (a progress message) for each acknowledged batch.
         case workload
+        /// Applies the largest batch that a node sends.
+        case largestBatch
         /// Opens the files of a killed worker, reads them, and applies one more batch.
         case restartAfterKill = "secondLife"
         /// Reads continuously on one thread while another thread applies the batches.
