@@ -131,6 +131,8 @@ struct BackendSetup: Sendable {
         let backend = try await BackendOpening.open(in: directory, logger: logger, with: current.open)
         do throws(StorageError) {
             let hasRunBefore: Bool = isController ? !directory.isNew : try directory.hasJournal()
+            // Neither a controller nor a new node has any records.
+            if isController || !hasRunBefore { try backend.keyFiles?.disownUnreadableFiles() }
             if hasRunBefore, previous == nil { try rejectEmptyStoreIfOptionsChanged(backend, as: configuredBackend) }
             try claimStore(backend, for: directory, hasRunBefore: hasRunBefore, isController: isController)
         } catch {
@@ -227,7 +229,7 @@ struct BackendSetup: Sendable {
         let type = hasLibrary ? "plugin" : BackendRegistry.type(forMarker: marker) ?? "plugin"
         let leftover = makeBackendSpec(selection(type: type, marker: marker), directory)
         var files = leftover.files
-        if [.unknown, .everyFile].contains(files), try FolderMarker.type(of: directory.backendPath) == marker {
+        if files.isUnknown, try FolderMarker.type(of: directory.backendPath) == marker {
             // The backend does not declare its file names, so take them from the live store, which has the same type.
             files = .named(
                 Set(try SystemDisk().entryNames(in: directory.backendPath).filter { !$0.hasPrefix(".backend") }))

@@ -78,7 +78,8 @@ package struct ControllerProcess {
         let tokenSynchronizer = ControllerTokenSync(controller: controller, security: security, logger: logger)
         let notes = HostNotes(
             listening: [configuration.listen], advertised: [configuration.advertise],
-            certificates: security.certificates, logger: logger)
+            certificates: security.certificates,
+            foreignFiles: ForeignFileNotes(setup: setup, changer: changer, directory: directory), logger: logger)
         try await ServerProcess.withEventLoops(ServerProcess.httpThreadCount) { loops in
             try await ServerProcess.run(
                 core: {

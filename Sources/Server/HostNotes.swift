@@ -15,11 +15,14 @@ struct HostNotes: HeartbeatContributor {
     private let certificates: ClusterCertificates?
     private let advertisedHosts: [String]
     private let loopbackNote: String?
+    private let foreignFiles: ForeignFileNotes
 
     /// Collects and logs the notes that are known at startup. Blocks on name resolution, as opening the listeners does.
     init(
-        listening: [NetworkAddress?], advertised: [NetworkAddress?], certificates: ClusterCertificates?, logger: Logger
+        listening: [NetworkAddress?], advertised: [NetworkAddress?], certificates: ClusterCertificates?,
+        foreignFiles: ForeignFileNotes, logger: Logger
     ) {
+        self.foreignFiles = foreignFiles
         self.certificates = certificates
         advertisedHosts = Set(advertised.compactMap { $0?.host }).sorted()
         loopbackNote = listening.compactMap(\.self).lazy.compactMap(Self.loopbackNote).first
@@ -28,8 +31,9 @@ struct HostNotes: HeartbeatContributor {
 
     /// The current notes. Each continues a sentence that begins with the process's name.
     var currentNotes: [String] {
-        [loopbackNote, certificates?.problem, certificateHostsNote, lostLogLinesNote].compactMap { note in
-            note.map { String(decoding: $0.utf8.prefix(Self.maximumNoteBytes), as: UTF8.self) }
+        let notes: [String?] = [loopbackNote, certificates?.problem, certificateHostsNote, lostLogLinesNote]
+        return (notes.compactMap(\.self) + foreignFiles.notes()).map {
+            String(decoding: $0.utf8.prefix(Self.maximumNoteBytes), as: UTF8.self)
         }
     }
 

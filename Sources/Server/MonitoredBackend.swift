@@ -7,7 +7,7 @@ import Synchronization
 /// Wraps a node's backend, and detects when the backend as a whole is corrupt. Only a corruption error from a scan, a
 /// batch or the statistics counts. A single corrupt record never causes such an error: it makes only point reads fail,
 /// and is repaired from another replica.
-final class MonitoredBackend: StorageBackend {
+final class MonitoredBackend: WrappingBackend {
     /// After this many crashes during writes, the backend becomes read-only. Each restart replays the journal, so the
     /// same write would otherwise crash the node forever.
     static let maximumCrashes = 3
@@ -80,6 +80,8 @@ final class MonitoredBackend: StorageBackend {
     func statistics() throws(StorageError) -> BackendStatistics {
         try detectingCorruption { () throws(StorageError) in try backend.statistics() }
     }
+
+    var wrapped: any StorageBackend { backend }
 
     var capabilities: BackendCapabilities { backend.capabilities }
 

@@ -22,6 +22,7 @@ package struct NodeAssembly: Service {
         let directory: DataDirectory
         let backend: MonitoredBackend
         let changer: BackendChanger
+        let foreignFiles: ForeignFileNotes
     }
 
     private struct EventLoops {
@@ -123,7 +124,9 @@ package struct NodeAssembly: Service {
         defer { close(changer) }
         let backend = try await runOpenStep { try recovery.monitor(changer.backend) }
         try ServerProcess.requireDurable(backend, type: configuration.backend.type, in: cluster)
-        try await body(OpenedStorage(directory: directory, backend: backend, changer: changer))
+        let foreignFiles = ForeignFileNotes(setup: setup, changer: changer, directory: directory)
+        try await body(
+            OpenedStorage(directory: directory, backend: backend, changer: changer, foreignFiles: foreignFiles))
     }
 
     /// Closes the backend. A node that started has already closed it and reported any failure, so a failure here is
@@ -183,7 +186,7 @@ package struct NodeAssembly: Service {
         try await HTTPControllerLink.withClient(security.certificates?.client) { client in
             let controlPlane = try ControlPlane(
                 cluster: cluster, node: configuration,
-                hostNotes: try await onBlockingExecutor { makeHostNotes(security) },
+                hostNotes: try await onBlockingExecutor { makeHostNotes(security, storage) },
                 host: owner.hostApplication)
             let node = try await runOpenStep {
                 try makeNode(
@@ -280,12 +283,12 @@ package struct NodeAssembly: Service {
         return ContributingLink(link: controlPlane.makeLink(http), contributors: contributors)
     }
 
-    private func makeHostNotes(_ security: ServerSecurity) -> HostNotes {
+    private func makeHostNotes(_ security: ServerSecurity, _ storage: OpenedStorage) -> HostNotes {
         HostNotes(
             listening: [configuration.listen, configuration.peerListen, configuration.control?.listen],
             advertised: [configuration.advertise, configuration.control?.advertise]
                 + configuration.redis.map(\.advertise),
-            certificates: security.certificates, logger: logger)
+            certificates: security.certificates, foreignFiles: storage.foreignFiles, logger: logger)
     }
 
     // MARK: Listeners

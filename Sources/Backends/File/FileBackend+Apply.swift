@@ -186,6 +186,11 @@ extension FileBackend {
         case .put(let partition, let key, let record):
             let location: KeyIndex.Location = record.isTombstone ? .tombstone : .value
             try FileName.withName(of: key) { name throws(StorageError) in
+                if location == .value, let hasHeader = try directories.values.hasHeader(String(cString: name)),
+                    !hasHeader || indexedLocation(of: key) != .value
+                {
+                    try directories.displace(String(cString: name))
+                }
                 // Files with hashed names can't be reused, because the attribute that holds their key would remain.
                 let capacity = FileName.isHashed(name) ? 0 : capacity
                 try moveIntoPlace(

@@ -34,7 +34,10 @@ extension FileBackend {
                 let (directories, location) = try withShard(partition) { shard, directories in
                     (directories, shard.index.location(of: key))
                 }
-                guard let location else { return nil }
+                guard let location else {
+                    try rejectKeylessFile(partition, key)
+                    return nil
+                }
                 if let found = try body(directories, location) { return found }
                 guard location != previousLocation else {
                     throw StorageError(

@@ -54,7 +54,7 @@ extension FileBackend {
     func removeFiles(_ cleanup: PendingCleanup, _ directories: FileDirectories) throws(StorageError) {
         for (index, file) in cleanup.files.enumerated() {
             do throws(StorageError) {
-                try file.directory.remove(file.name)
+                try directories.removeIfOwn(file.name, in: file.directory)
             } catch {
                 for (_, _, reason) in cleanup.files[index...] {
                     switch reason {
@@ -86,13 +86,13 @@ extension FileBackend {
     }
 
     private func wipe(_ partition: PartitionID, _ directories: FileDirectories) throws(StorageError) {
-        let keys = shards[Int(partition.rawValue)].state.withLock { shard in
-            let keys = shard.index.page(after: nil, prefix: [], limit: .max).keys
-            shard.index = KeyIndex()
-            return keys
+        let index: KeyIndex = shards[Int(partition.rawValue)].state.withLock { shard in
+            shard.lacksRecords = false
+            defer { shard.index = KeyIndex() }
+            return shard.index
         }
         do throws(StorageError) {
-            try directories.finishWipe(partition, keys)
+            try directories.finishWipe(partition, index)
         } catch {
             // The wipe marker remains, so reopening the backend repeats the wipe and would delete later writes too. The
             // backend therefore accepts no more writes.

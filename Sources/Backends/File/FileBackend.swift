@@ -12,16 +12,17 @@ import Synchronization
 /// (`SpareFiles`). Another program that keeps such a file open may therefore see a different record in it. A file with
 /// a second hard link is never overwritten.
 ///
+/// A file without a header is never deleted or overwritten. If a key needs its name, it moves to `.kv-foreign`.
+///
 /// A key can be stored only in the partition that its slot belongs to, because a file name has no space for a partition
 /// ID.
 public final class FileBackend: StorageBackend {
-    /// The factory that registers this backend as type `file`, with no options. It claims every regular file in the
-    /// directory whose name does not start with a dot.
+    /// The factory that registers this backend as type `file`, with no options.
     public static let factory = BackendFactory(
         type: "file", summary: "one plain file per key, readable with ls and cat"
     ) { context throws(StorageError) in
         try FileBackend(context)
-    }.withFiles(.everyFile)
+    }.withFiles(.onePerKey(AttributeRecognizer()))
 
     /// Batches are applied in order but not atomically, and scans cost O(limit). After a power failure, a prefix of the
     /// last batch remains if the file system preserves the order of new entries across directories (ext4, XFS).
@@ -51,6 +52,8 @@ public final class FileBackend: StorageBackend {
     let spareCount = Atomic<Int>(0)
     /// The number of directory entries that opening the backend skipped because they are not records.
     private let ignoredEntryCount: Int
+    /// See `FileLoader.keylessFiles`.
+    let keylessFiles: Set<String>
 
     /// Opens the directory, removes the leftovers of an interrupted batch, and indexes the keys. O(number of keys).
     /// - Throws: `.unsupported` on a file system that lacks user extended attributes or does not compare names exactly;
@@ -64,6 +67,7 @@ public final class FileBackend: StorageBackend {
         path = context.path
         let loader = try FileLoader(path, partitions: partitions)
         ignoredEntryCount = loader.ignoredEntryCount
+        keylessFiles = loader.keylessFiles
         shards = loader.indexes.map { FileShard(directories: FileDirectories(sharing: loader.directories), index: $0) }
     }
 
@@ -143,6 +147,10 @@ public final class FileBackend: StorageBackend {
         }
     }
 
+    func indexedLocation(of key: Key) -> KeyIndex.Location? {
+        shards[Int(key.partition(of: partitions).rawValue)].state.withLock { $0.index.location(of: key) }
+    }
+
     /// Returns the backend's directories. Throws if the backend is closed or poisoned.
     func usableDirectories() throws(StorageError) -> FileDirectories {
         try shards[0].state.withLock { shard throws(StorageError) in try requireUsable(shard.directories) }
@@ -175,15 +183,7 @@ public final class FileBackend: StorageBackend {
         let directories = try usableDirectories()
         let indexes = shards.map { shard in shard.state.withLock { $0.index } }
         try close()
-        for index in indexes {
-            for key in index.page(after: nil, prefix: [], limit: .max).keys {
-                // A file that a user put into the directory is indexed like a key, but has no header. Keep it.
-                let name = FileName.name(of: key)
-                let header = try directories.values.openFile(name)?
-                    .attribute(OpenFile.headerAttribute, limit: RecordHeader.length)
-                if header != nil { try directories.values.remove(name) }
-            }
-        }
+        for index in indexes { try directories.removeRecords(in: index) }
         for (directory, name) in zip(
             [directories.tombstones, directories.metadata, directories.temporary], FileDirectories.hiddenDirectoryNames)
         {

@@ -54,7 +54,45 @@ final class FileDirectories: Sendable {
                 + "replica, save a snapshot before stopping the node", path: "\(values.path)/\(name)")
     }
 
+    func hasMarker() throws(StorageError) -> Bool { try KeyFileAttribute.marker.isSet(on: tombstones.path) == true }
+
+    // MARK: Users' files
+
+    /// Removes a file, unless it may be a user's.
+    func removeIfOwn(_ name: String, in directory: OpenDirectory) throws(StorageError) {
+        if directory === values, try values.hasHeader(name) == false { return }
+        try directory.remove(name)
+    }
+
+    func removeRecords(in index: KeyIndex) throws(StorageError) {
+        for key in index.page(after: nil, prefix: [], limit: .max).keys {
+            if let location = index.location(of: key) { try removeIfOwn(FileName.name(of: key), in: self[location]) }
+        }
+    }
+
+    /// Frees a name for a key, by moving the entry into the first numbered subdirectory of `.kv-foreign` that has no
+    /// such name. Durable on return.
+    func displace(_ name: String) throws(StorageError) {
+        let parent = try OpenDirectory(BackendFiles.displacedDirectoryName, in: values)
+        var number: Int = 1
+        while parent.exists("\(number)/\(name)") { number += 1 }
+        let target = try OpenDirectory("\(number)", in: parent)
+        try syncDirectories([parent, values])
+        try values.move(name, to: target, as: name)
+        try syncDirectories([target])
+    }
+
     // MARK: Records
+
+    /// Whether the key's file exists and fails verification.
+    func isCorrupt(_ location: KeyIndex.Location, _ key: Key) throws(StorageError) -> Bool {
+        do throws(StorageError) {
+            _ = try readRecord(location, key)
+            return false
+        } catch  where error.code == .damaged {
+            return true
+        }
+    }
 
     /// The header of a key's record; `nil` if the file is missing.
     /// - Throws: `.damaged` if the file has no header, or the header doesn't match the file.
@@ -91,11 +129,15 @@ final class FileDirectories: Sendable {
     ) throws(StorageError) -> Result? {
         let directory = self[location]
         return try FileName.withName(of: key) { name throws(StorageError) in
-            guard let file = try directory.openFile(name) else { return nil }
             do throws(StorageError) {
+                guard let file = try directory.openFile(name) else { return nil }
                 return try body(file)
             } catch {
                 var error = error
+                // Another user's file is no different from any other file without a header.
+                if error.code == .readOnly, try directory.hasHeader(String(cString: name)) == false {
+                    error = FileDirectories.corruptionError("")
+                }
                 error.path = "\(directory.path)/\(String(cString: name))"
                 throw error
             }

@@ -8,8 +8,8 @@ struct FileLoader {
     private(set) var indexes: [KeyIndex]
     /// The number of directory entries that are not records: other files, links and subdirectories.
     private(set) var ignoredEntryCount = 0
-    /// The number of files whose name is a hash of their key, but which lack the attribute that holds the key itself.
-    private(set) var missingKeyAttributeCount = 0
+    /// The files whose name is a hash of their key, but which lack the attribute that holds the key itself.
+    private(set) var keylessFiles: Set<String> = []
 
     /// Opens the directory. O(number of keys), without opening their files.
     /// - Throws: `.unsupported`, `.readOnly`, `.full`, `.io`.
@@ -23,7 +23,7 @@ struct FileLoader {
         // steps delete the replaced files.
         try sync()
         try buildIndexes()
-        try requireAttributes()
+        try AttributeCheck(directories: directories, indexes: indexes, keylessFiles: keylessFiles).runOnOpen()
         try finishWipes()
         try sync()
     }
@@ -67,6 +67,14 @@ struct FileLoader {
         }
     }
 
+    /// Whether a node has already used this directory. A node stores metadata before it writes any key.
+    private func wasUsedByNode() throws(StorageError) -> Bool {
+        var count = 0
+        _ = try directories.metadata.forEachFile { _ in count += 1 }
+        if count > 0 { return true }
+        return try directories.hasMarker()
+    }
+
     private mutating func buildIndexes() throws(StorageError) {
         try forEachKey(.value) { index, key throws(StorageError) in _ = index.set(key, .value) }
         // If a key is in both directories, one of its files is removed, but only after the listing has finished.
@@ -97,7 +105,7 @@ struct FileLoader {
         guard FileName.isHashed(name) else { return FileName.key(of: name) }
         guard let file = try directories[location].openFile(name) else { return nil }
         guard let bytes = try file.attribute(OpenFile.keyAttribute, limit: Key.maximumLength) else {
-            missingKeyAttributeCount += 1
+            keylessFiles.insert(name)
             return nil
         }
         let key = Key(unchecked: bytes)
@@ -109,6 +117,8 @@ struct FileLoader {
     /// batch was not acknowledged, so either record is valid, and the newer one is preferred.
     /// - Returns: the location of the record that was kept.
     private func keepNewerRecord(of key: Key) throws(StorageError) -> KeyIndex.Location {
+        // A user's file can have the name of a deleted key.
+        guard try !directories.isCorrupt(.value, key) else { return .tombstone }
         let value = try version(.value, key)
         let tombstone = try version(.tombstone, key)
         let location: KeyIndex.Location = (value ?? .zero) > (tombstone ?? .zero) ? .value : .tombstone
@@ -134,22 +144,17 @@ struct FileLoader {
             partitionsToWipe.append(PartitionID(number))
         }
         for partition in partitionsToWipe {
-            let keys = indexes[Int(partition.rawValue)].page(after: nil, prefix: [], limit: .max).keys
+            try directories.finishWipe(partition, indexes[Int(partition.rawValue)])
             indexes[Int(partition.rawValue)] = KeyIndex()
-            try directories.finishWipe(partition, keys)
         }
     }
 }
 
 extension FileDirectories {
-    /// Removes the files of `keys` and the partition's metadata, and then the wipe marker. Each step is durable before
-    /// the next one starts.
-    func finishWipe(_ partition: PartitionID, _ keys: [Key]) throws(StorageError) {
-        for key in keys {
-            let name = FileName.name(of: key)
-            try values.remove(name)
-            try tombstones.remove(name)
-        }
+    /// Removes the files of the indexed keys and the partition's metadata, and then the wipe marker. Each step is
+    /// durable before the next one starts.
+    func finishWipe(_ partition: PartitionID, _ index: KeyIndex) throws(StorageError) {
+        try removeRecords(in: index)
         var names: [String] = []
         _ = try metadata.forEachFile {
             if $0.hasPrefix(FileDirectories.metadataFilePrefix(partition)) { names.append($0) }

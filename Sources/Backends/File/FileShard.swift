@@ -8,6 +8,8 @@ final class FileShard: Sendable {
         /// stored here so that a reader gets them and the index under one lock.
         var directories: FileDirectories?
         var index: KeyIndex
+        /// See `KeyFiles.setLacksRecords`.
+        var lacksRecords: Bool = false
     }
 
     let state: Mutex<State>

@@ -2,7 +2,7 @@ import CFileSystem
 import Glibc
 import KVProtocols
 
-/// An open directory. All files are accessed through its descriptor and a plain name, never through a path or a
+/// An open directory. All files are opened through its descriptor and a plain name, never through a path or a
 /// symbolic link. The descriptor is closed when the last reference is released, so that a reader never uses a recycled
 /// descriptor.
 final class OpenDirectory: Sendable {
@@ -46,6 +46,11 @@ final class OpenDirectory: Sendable {
                 path: "\(path)/\(String(cString: name))")
         }
         throw .system(code, "cannot open a file", path: "\(path)/\(String(cString: name))")
+    }
+
+    /// Whether the entry has a record's header; `nil` if it does not exist.
+    func hasHeader(_ name: String) throws(StorageError) -> Bool? {
+        try KeyFileAttribute.header.isSet(on: "\(path)/\(name)")
     }
 
     /// Creates a file with mode 0600 for writing. It must not exist yet.
@@ -176,8 +181,10 @@ final class OpenDirectory: Sendable {
     }
 
     /// Calls `body` with the name of every regular file whose name is valid UTF-8. Other entries are only counted.
+    /// - Parameter ofAnyType: also passes links, subdirectories and special files to `body`.
     /// - Returns: the number of other entries, excluding hidden ones.
-    func forEachFile(_ body: (String) throws(StorageError) -> Void) throws(StorageError) -> Int {
+    func forEachFile(ofAnyType: Bool = false, _ body: (String) throws(StorageError) -> Void) throws(StorageError) -> Int
+    {
         // The listing needs a newly opened descriptor, because reading a directory moves the offset, which descriptors
         // from `dup` share.
         let listingDescriptor = openat(descriptor, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC)
@@ -200,7 +207,7 @@ final class OpenDirectory: Sendable {
                 String(validating: bytes.prefix { $0 != 0 }, as: UTF8.self)
             }
             if name == "." || name == ".." { continue }
-            guard isFile, let name, entry.pointee.d_type == DT_REG || isRegularFile(name) else {
+            guard let name, ofAnyType || isFile && (entry.pointee.d_type == DT_REG || isRegularFile(name)) else {
                 if name?.utf8.first != UInt8(ascii: ".") { otherEntryCount += 1 }
                 continue
             }

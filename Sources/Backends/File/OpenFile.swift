@@ -5,7 +5,7 @@ import KVProtocols
 /// An open regular file, which is closed when the value goes out of scope.
 struct OpenFile: ~Copyable {
     /// The extended attribute with the 38 bytes of the record's header.
-    static let headerAttribute = "user.kv.record"
+    static let headerAttribute = KeyFileAttribute.header.rawValue
     /// The extended attribute that holds the key if the file's name is a hash.
     static let keyAttribute = "user.kv.key"
 

@@ -1,9 +1,31 @@
 /// The files and subdirectories of a data directory that belong to a backend, in addition to those whose names start
 /// with `.backend`. Maintenance operations leave all others in place.
-package enum BackendFiles: Hashable, Sendable {
+package enum BackendFiles: Sendable {
     case named(Set<String>)
-    /// Every regular file whose name does not start with a dot. Such a backend cannot share its directory.
-    case everyFile
+    /// The backend can need any name without a leading dot. See `KeyFiles`.
+    case onePerKey(any KeyFileRecognizer)
     /// The names are not declared, so only the backend's `destroy` can remove its files.
     case unknown
+
+    /// The subdirectory to which a user's file is moved when a key needs its name. Nothing in it is ever deleted.
+    package static let displacedDirectoryName: String = ".kv-foreign"
+
+    package var isUnknown: Bool { if case .unknown = self { true } else { false } }
+    package var isOnePerKey: Bool { if case .onePerKey = self { true } else { false } }
+
+    /// Whether an entry of the directory is proven to be one of these files.
+    package func includes(_ name: String, in directory: String) throws(StorageError) -> Bool {
+        switch self {
+        case .named(let names): names.contains(name)
+        case .onePerKey(let recognizer): try recognizer.isRecord(name, in: directory)
+        case .unknown: false
+        }
+    }
+}
+
+/// Recognizes the files of a backend with one file per key, without opening the backend.
+package protocol KeyFileRecognizer: Sendable {
+    func isRecord(_ name: String, in directory: String) throws(StorageError) -> Bool
+    /// Whether the directory was copied in a way that makes its records unrecognizable.
+    func hasLostAttributes(_ directory: String) throws(StorageError) -> Bool
 }

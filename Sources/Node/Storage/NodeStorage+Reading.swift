@@ -19,6 +19,19 @@ extension NodeStorage {
         view.active.markChanged(Int(partition.rawValue))
     }
 
+    /// Like `recomputeDigest`, but first gives up the key files that fail verification. They stay on the disk.
+    /// - Returns: their keys, which are now absent.
+    package func acceptLoss(in partition: PartitionID) throws(StorageError) -> [Key] {
+        var keys: [Key] = []
+        if let files = backend.keyFiles {
+            keys = try view.scanDigest(of: partition, values: true).corruptKeys
+            files.disown(keys)
+            files.setLacksRecords(false, in: partition)
+        }
+        try recomputeDigest(of: partition)
+        return keys
+    }
+
     /// The newest record of the key, tombstones included.
     /// - Throws: the backend's errors, including `.damaged`.
     public func read(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Record? {

@@ -142,6 +142,8 @@ public final class NodeStorage {
     var raisedLevel: Int?
     /// The partitions in which the backend was found at startup to have lost or reverted data.
     public let inconsistentPartitions: [PartitionID]
+    /// See `KeyFileCheck.disownedKeys`.
+    let disownedKeys: [Key]
     /// The checksums of all partitions as of the start of the latest flush.
     var manifest: StorageManifest
 
@@ -199,6 +201,7 @@ public final class NodeStorage {
         view = recovery.view
         manifest = StorageManifest(recovery.view)
         inconsistentPartitions = recovery.inconsistentPartitions.sorted().map { PartitionID(UInt16($0)) }
+        disownedKeys = recovery.keyFileCheck?.disownedKeys ?? []
         let ballast = directory.ballast
         ballast.measureFreeSpace()
         let recoveredJournal = try Journal(

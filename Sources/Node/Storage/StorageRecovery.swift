@@ -27,6 +27,7 @@ struct StorageRecovery {
     private var partitionsWithLostReplicaState: Set<Int> = []
     /// The partitions in which the backend has lost or reverted data.
     private(set) var inconsistentPartitions: Set<Int> = []
+    private(set) var keyFileCheck: KeyFileCheck?
 
     init(
         backend: any StorageBackend, partitionCount: Int, seed: UInt64, directoryID: UInt64, versionCache: VersionCache?
@@ -49,6 +50,9 @@ struct StorageRecovery {
                     """)
             }
         }
+        keyFileCheck = KeyFileCheck(view)
+        // Until the first flush is complete, the journal has every record.
+        if checkpoint == nil { try keyFileCheck?.files.disownUnreadableFiles() }
         appliedPosition = backend.capabilities.durable ? checkpoint?.position ?? 0 : nil
         for partition in 0..<partitionCount { try loadMetadata(partition) }
         for partition in partitionsWithStaleDigest { digestCorrections[partition] = nil }
@@ -89,7 +93,14 @@ struct StorageRecovery {
                 "the state of partition \(partition) is missing or outdated in the backend; restore the data directory, "
                     + "or \(StorageError.rebuildAdvice)")
         }
+        for partition in 0..<partitionCount where !partitionsWithStaleDigest.contains(partition) {
+            if try keyFileCheck?.findsDifference(in: partition) == true { partitionsWithStaleDigest.insert(partition) }
+        }
         for partition in partitionsWithStaleDigest.sorted() { try recomputeAndCheckDigest(of: partition) }
+        if let files = keyFileCheck?.files, !inconsistentPartitions.isEmpty {
+            try files.requireAttributes()
+            for partition in inconsistentPartitions { files.setLacksRecords(true, in: PartitionID(UInt16(partition))) }
+        }
         // The replayed entries still need disk space in the backend, so they count like any other unflushed writes.
         view.active.journalBytes = view.active.memoryBytes
         return recovered
@@ -113,6 +124,7 @@ struct StorageRecovery {
         for (partition, expected) in manifest.entries.enumerated() {
             let found = StorageManifest.entry(of: partition, in: view)
             digestCorrections[partition] = expected.digestSum &- found.digestSum
+            keyFileCheck?.forgetReplacements(in: partition)
             if found.digestSum != expected.digestSum { partitionsWithStaleDigest.insert(partition) }
             if found.stateChecksum != expected.stateChecksum { partitionsWithLostReplicaState.insert(partition) }
             if found.registerChecksum != expected.registerChecksum {
@@ -126,10 +138,15 @@ struct StorageRecovery {
     /// with its records, so that the loss remains detectable.
     private mutating func recomputeAndCheckDigest(of partition: Int) throws(StorageError) {
         let replayed = view.digests[partition]
-        try view.recomputeDigest(of: PartitionID(UInt16(partition)))
+        let corruptKeys: [Key] = try view.recomputeDigest(of: PartitionID(UInt16(partition)))
         view.active.markChanged(partition)
         let found = view.digests[partition]
         guard let correction = digestCorrections[partition], found.bucketSum != replayed.bucketSum &+ correction else {
+            // Without a proof, only a rebuild or an operator can settle what these files are.
+            if keyFileCheck != nil, !corruptKeys.isEmpty { inconsistentPartitions.insert(partition) }
+            return
+        }
+        if try keyFileCheck?.disownIfComplete(partition, expectedSum: replayed.bucketSum &+ correction) == true {
             return
         }
         inconsistentPartitions.insert(partition)
@@ -203,6 +220,7 @@ struct StorageRecovery {
         case .wipe(let partition):
             view.wipe(partition)
             digestCorrections[Int(partition.rawValue)] = 0
+            keyFileCheck?.forgetReplacements(in: Int(partition.rawValue))
             partitionsWithLostReplicaState.remove(Int(partition.rawValue))
         case .state(let partition, let state):
             view.save(partition, state)
@@ -224,6 +242,7 @@ struct StorageRecovery {
             return try view.version(partition, key)
         } catch  where error.code == .damaged {
             partitionsWithStaleDigest.insert(Int(partition.rawValue))
+            keyFileCheck?.recordReplacement(ofUnreadable: key, in: Int(partition.rawValue))
             if manifest == nil { digestCorrections[Int(partition.rawValue)] = nil }
             return .zero
         }

@@ -1,4 +1,5 @@
 import FoundationEssentials
+import KVBackends
 import KVProtocols
 import KVSecurity
 import KVServer
@@ -51,7 +52,10 @@ struct RejoiningDirectory {
             for directory in [path, nearestExistingDirectory.path] {
                 try SystemDisk(followsDirectoryLinks: true).syncDirectory(directory)
             }
-            return try movingDataAside && hasData() ? DataDirectory.setAside(path) : nil
+            guard try movingDataAside && hasData() else { return nil }
+            // The data may be corrupt. Without a readable marker, everything is moved.
+            let files: BackendFiles? = (try? FolderMarker.type(of: path)).map { BackendRegistry.files(marker: $0) }
+            return try DataDirectory.setAside(path, files: files ?? .unknown)
         }
     }
 }

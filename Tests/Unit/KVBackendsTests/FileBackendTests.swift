@@ -124,10 +124,11 @@ import Testing
         try FileManager.default.removeItem(atPath: "\(directory.path)/k")
         #expect(code { _ = try backend.read(key.partition, key) } == .damaged)
         try FileManager.default.createDirectory(atPath: "\(directory.path)/k", withIntermediateDirectories: false)
-        #expect(code { try backend.put(key, [2], 2) } == .foreign)
-        try FileManager.default.removeItem(atPath: "\(directory.path)/k")
+        #expect(code { _ = try backend.read(key.partition, key) } == .damaged)
+        try Data([7]).write(to: URL(filePath: "\(directory.path)/k/mine"))
         try backend.put(key, [3], 3)
         #expect(try backend.value(key) == [3])
+        #expect(try content("\(directory.path)/.kv-foreign/1/k/mine") == [7])
     }
 
     @Test("files of other programs are listed as corrupt, never served")

@@ -140,13 +140,12 @@ import Testing
         try await run(setup(directory.path, "lmdb"), fill)
         try Data("mine".utf8).write(to: URL(filePath: "\(directory.path)/notes.txt"))
         try FileManager.default.createDirectory(atPath: "\(directory.path)/backups", withIntermediateDirectories: false)
-        try await run(setup(directory.path, "sqlite"), check)
-        try await run(setup(directory.path, "lmdb"), check)
+        for type in ["sqlite", "file", "file", "lmdb"] { try await run(setup(directory.path, type), check) }
         #expect(try names(directory.path) == [".backend-type", "backups", "data.mdb", "lock.mdb", "notes.txt"])
         #expect(try String(contentsOfFile: "\(directory.path)/notes.txt", encoding: .utf8) == "mine")
     }
 
-    @Test(arguments: [("lmdb", "file", "notes.txt"), ("sqlite", "lmdb", "data.mdb")])
+    @Test(arguments: [("file", "sqlite", "kv.sqlite3"), ("sqlite", "lmdb", "data.mdb")])
     func `a file that conflicts with the new backend stops the change before the first copy`(
         old: String, new: String, name: String
     )
@@ -171,13 +170,13 @@ import Testing
     @Test func `a conflicting file detected only before the second copy leaves a usable directory`() async throws {
         let directory = try TestDirectory(in: TestDirectory.buildDirectory)
         try await run(setup(directory.path, "sqlite", factories: opaque), fill)
-        try Data("mine".utf8).write(to: URL(filePath: "\(directory.path)/notes.txt"))
+        try Data("mine".utf8).write(to: URL(filePath: "\(directory.path)/key2"))
         for _ in 0..<2 {
-            #expect(try await failure(setup(directory.path, "file", factories: opaque)).contains("'notes.txt'"))
-            #expect(try names(directory.path) == ["notes.txt"])
+            #expect(try await failure(setup(directory.path, "file", factories: opaque)).contains("'key2'"))
+            #expect(try names(directory.path) == ["key2"])
         }
         try await run(setup(directory.path, "lmdb", factories: opaque), check)
-        #expect(try names(directory.path) == [".backend-type", "data.mdb", "lock.mdb", "notes.txt"])
+        #expect(try names(directory.path) == [".backend-type", "data.mdb", "key2", "lock.mdb"])
     }
 
     @Test func `a store that cannot be deleted stops the change, but not the start`() async throws {
@@ -222,8 +221,9 @@ import Testing
         try await run(setup(directory.path, type), fill)
         try FileManager.default.createDirectory(atPath: "\(directory.path)/backups", withIntermediateDirectories: false)
         try Data("mine".utf8).write(to: URL(filePath: "\(directory.path)/.notes"))
+        try Data("mine".utf8).write(to: URL(filePath: "\(directory.path)/monday.kvs"))
         let aside = try setup(directory.path, type).setAside()
-        #expect(try names(directory.path) == [".kv-old-\(type)", ".notes", "backups"])
+        #expect(try names(directory.path) == [".kv-old-\(type)", ".notes", "backups", "monday.kvs"])
         try await run(setup(directory.path, type)) { changer throws in
             #expect(try changer.backend.statistics().keys == 0)
         }

@@ -82,4 +82,18 @@ private func monitored(in path: String) throws -> MonitoredBackend {
         #expect(kept.sorted() == ["4", "5", "6"])
         #expect(try DataDirectory.storedBackendType(of: other) == "file")
     }
+
+    @Test func `a corrupt copy with a file of unknown origin is never deleted`() throws {
+        let path = directory(UUID().uuidString)
+        defer { try? FileManager.default.removeItem(atPath: path) }
+        let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
+        for incident in 1...5 as ClosedRange<UInt8> {
+            try DataDirectory(path: path, backendType: "plugin").release()
+            try Data([incident]).write(to: URL(filePath: "\(path)/monday.kvs"))
+            try DataQuarantine(path: path, logger: logger).moveData(reason: "test")
+        }
+        let copies = try CorruptionMarker(dataDirectory: path).quarantinedDirectories()
+        #expect(
+            try copies.flatMap { try Data(contentsOf: URL(filePath: "\($0)/monday.kvs")) }.sorted() == [1, 2, 3, 4, 5])
+    }
 }

@@ -147,7 +147,7 @@ struct PartitionStore: ReplicaStore {
     /// Recomputes the digest from the remaining records, which erases the evidence that records were lost.
     mutating func acceptLoss() {
         do {
-            try storage.recomputeDigest(of: partition)
+            for key in try storage.acceptLoss(in: partition) { _ = corruptKeys.remove(key) }
         } catch {
             failure = error
         }

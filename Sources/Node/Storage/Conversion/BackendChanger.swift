@@ -286,7 +286,10 @@ package final class BackendChanger: Sendable {
             }
             if stage == .copied {
                 try backend.reopenCopy { () throws(StorageError) in
-                    try target.open(directory.moveCopyToUnusedLocation(target.files))
+                    let (path, foreignNames) = try directory.moveCopyToUnusedLocation(target.files)
+                    let copy: any StorageBackend = try target.open(path)
+                    if let files = copy.keyFiles { files.disown(foreignNames.compactMap(files.key(ofFile:))) }
+                    return copy
                 }
             } else if stage == .verified {
                 if let previous = try attemptSwitch(to: target, space) { return previous }

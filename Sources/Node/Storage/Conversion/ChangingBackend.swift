@@ -5,7 +5,7 @@ import Synchronization
 /// alternate with the steps of the copy.
 ///
 /// `@unchecked Sendable`: `writeState` is accessed only inside `exclusively`.
-package final class ChangingBackend: StorageBackend, @unchecked Sendable {
+package final class ChangingBackend: WrappingBackend, @unchecked Sendable {
     /// A backend, and the number of calls that are reading it.
     private final class ActiveBackend: Sendable {
         let backend: any StorageBackend
@@ -59,6 +59,7 @@ package final class ChangingBackend: StorageBackend, @unchecked Sendable {
     }
 
     private var current: any StorageBackend { activeBackend.locked { $0 }.backend }
+    package var wrapped: any StorageBackend { current }
 
     private func withBackendForReading<Value>(_ body: (any StorageBackend) throws(StorageError) -> Value)
         throws(StorageError)

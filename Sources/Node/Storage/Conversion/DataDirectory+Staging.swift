@@ -58,7 +58,7 @@ extension DataDirectory {
     /// Removes the files of an interrupted or replaced copy. No backend may be open in the copy's location.
     ///
     /// The data directory can also contain a user's files, so a store there is deleted by its own backend or, if that
-    /// fails, by the names of its files.
+    /// fails, by the names or headers of its files.
     /// - Parameter find: describes the store in a directory; `nil` if there is none.
     /// - Throws: `.foreign` if the leftover store could not be deleted. The live data is never affected.
     package func removeLeftovers(find: (String) throws(StorageError) -> Leftover?) throws(StorageError) {
@@ -89,7 +89,7 @@ extension DataDirectory {
             }
             try store.destroy()
         } catch {
-            guard case .named(let names) = leftover.files else {
+            guard !leftover.files.isUnknown else {
                 throw StorageError(
                     .foreign,
                     """
@@ -97,7 +97,9 @@ extension DataDirectory {
                     which holds the data
                     """, cause: error.description, path: path)
             }
-            for name in names { try removeTree("\(path)/\(name)") }
+            for name in try disk.entryNames(in: path) where try leftover.files.includes(name, in: path) {
+                try removeTree("\(path)/\(name)")
+            }
         }
     }
 
@@ -123,11 +125,13 @@ extension DataDirectory {
     /// Moves a complete and closed copy to the location that does not hold the live data. A first copy is already
     /// there, in the staging directory. A second copy moves to the data directory only when it is complete, so that
     /// other tools never find a partial database there.
-    /// - Returns: the path of that location.
-    func moveCopyToUnusedLocation(_ files: BackendFiles) throws(StorageError) -> String {
-        guard currentMarker.isStaged else { return stagingPath }
-        try requireNoNameConflicts(forCopyIn: secondCopyPath, of: files, replacing: files)
+    /// - Returns: the path of that location, and the names of the entries in it that are not the copy's.
+    func moveCopyToUnusedLocation(_ files: BackendFiles) throws(StorageError) -> (path: String, foreignNames: [String])
+    {
+        guard currentMarker.isStaged else { return (stagingPath, []) }
+        let foreign = try ForeignEntries(in: path, backendFiles: .named([]), disk)
         let names = try disk.entryNames(in: secondCopyPath)
+        try foreign.requireNoNameConflicts(for: files, created: names)
         // The backend's marker files (`.backend*`) are moved first, because they identify the other files as leftovers
         // after a crash.
         for group in [names.filter { $0.hasPrefix(".backend") }, names.filter { !$0.hasPrefix(".backend") }] {
@@ -135,7 +139,7 @@ extension DataDirectory {
             try disk.syncDirectory(path)
         }
         try disk.syncDirectory(secondCopyPath)
-        return path
+        return (path, foreign.names)
     }
 
     /// Records that the data is now in the other location, in a backend of this type. Durable on return.

@@ -11,10 +11,11 @@ extension StorageConversion.Place {
     ///   `.damaged` if a record fails verification, the backend's errors as `StorageError`, and the errors of `body`.
     public func records(_ partitions: Int, _ body: ([(key: Key, record: Record)]) throws -> Void) throws {
         let disk = SystemDisk()
-        try flushJournalToBackend(partitions, disk)
+        let disownedKeys: [Key] = try flushJournalToBackend(partitions, disk)
         let directory = try DataDirectory(path: path, backendType: type, disk: disk, newIdentity: nil)
         defer { directory.release() }
         let backend = try open(partitions)
+        backend.keyFiles?.disown(disownedKeys)
         let result = Result {
             for partition in 0..<partitions {
                 let id = PartitionID(UInt16(partition))

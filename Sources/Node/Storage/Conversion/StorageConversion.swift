@@ -89,10 +89,11 @@ public struct StorageConversion {
         nodeMetadataNames: (any StorageBackend) throws(StorageError) -> [String], report: @escaping (Progress) -> Void
     ) throws(StorageError) -> Summary {
         if try finishIfSourceIsConverted() { return Summary(records: 0, bytes: 0, wasResumed: true) }
-        try source.flushJournalToBackend(partitions, disk)
+        let disownedKeys: [Key] = try source.flushJournalToBackend(partitions, disk)
         let directory = try DataDirectory(path: source.path, backendType: source.type, disk: disk, newIdentity: nil)
         defer { directory.release() }
         let old = try source.open(partitions)
+        old.keyFiles?.disown(disownedKeys)
         let result = Result { () throws(StorageError) in try convert(old, directory, nodeMetadataNames, report) }
         try old.close()
         let (summary, lock) = try result.get()
@@ -225,7 +226,8 @@ public struct StorageConversion {
 
 extension StorageConversion.Place {
     /// Opens the node's storage, flushes the whole journal to the backend, and shuts the storage down cleanly.
-    func flushJournalToBackend(_ partitions: Int, _ disk: any StorageDisk) throws(StorageError) {
+    /// - Returns: the keys to disown when the backend is opened again; see `KeyFiles`.
+    func flushJournalToBackend(_ partitions: Int, _ disk: any StorageDisk) throws(StorageError) -> [Key] {
         // After an interrupted `DataDirectory.setAside`, the file that names the backend type may already be gone. Such
         // a directory passes this check, so that opening it below fails with a message that explains the remedy.
         let isPartlySetAside = try DataDirectory.isBeingSetAside(path, disk)
@@ -253,6 +255,21 @@ extension StorageConversion.Place {
             try backend.close()
             throw error
         }
+        let check = Result { () throws(StorageError) in
+            if !storage.inconsistentPartitions.isEmpty { try rejectDoubtfulFiles(of: backend) }
+        }
         try storage.stop()
+        try check.get()
+        return storage.disownedKeys
+    }
+
+    private func rejectDoubtfulFiles(of backend: any StorageBackend) throws(StorageError) {
+        var doubtful: String?
+        try backend.keyFiles?.forEachUnprovenFile { name, mayBeRecord in if mayBeRecord { doubtful = name } }
+        guard let doubtful else { return }
+        throw StorageError(
+            .damaged,
+            "a record is missing, and this file may be that record without its attributes; to continue without it, "
+                + "move the file out of the directory with `mv`", path: "\(path)/\(doubtful)")
     }
 }

@@ -27,14 +27,19 @@ extension DataDirectory {
     /// both.
     /// - Throws: `.invalid`.
     package static func requireNotNested(_ path: String) throws(StorageError) {
-        var inner = canonicalPath(of: path)
+        guard let outer = enclosingDirectory(of: canonicalPath(of: path)) else { return }
+        throw StorageError(
+            .invalid, "the directory is inside the data directory \(outer); choose one outside it", path: path)
+    }
+
+    /// Returns the nearest data directory above a canonical path.
+    package static func enclosingDirectory(of path: String) -> String? {
+        var inner: String = path
         while case let outer = parentDirectory(of: inner), outer != inner {
-            guard !exists("\(outer)/.kv/\(backendMarkerName)") else {
-                throw StorageError(
-                    .invalid, "the directory is inside the data directory \(outer); choose one outside it", path: path)
-            }
+            if exists("\(outer)/.kv/\(backendMarkerName)") { return outer }
             inner = outer
         }
+        return nil
     }
 
     private static func realPath(_ path: String) -> String? {

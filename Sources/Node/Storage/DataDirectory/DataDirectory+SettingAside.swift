@@ -117,7 +117,7 @@ extension DataDirectory {
             guard let type = try storedBackendType(of: path, disk) else {
                 throw StorageError(.foreign, "the directory contains no node data", path: path)
             }
-            let foreign = try ForeignEntries(in: path, backendFiles: files, disk).names
+            let foreign = try ForeignEntries.staying(in: path, backendFiles: files, disk)
             if try Set(foreign) != keptEntries(in: path, disk) {
                 try writeText(foreign.joined(separator: "/"), kvDirectory, keptListName, disk)
             }
@@ -197,7 +197,7 @@ extension DataDirectory {
 
     /// Whether an entry of a data directory may belong to the backend.
     static func mayBelongToBackend(_ name: String) -> Bool {
-        name != ".kv" && name != "lost+found" && !name.hasPrefix(setAsidePrefix)
+        ![".kv", "lost+found", BackendFiles.displacedDirectoryName].contains(name) && !name.hasPrefix(setAsidePrefix)
     }
 
     static func unusedSetAsideName(

@@ -4,7 +4,7 @@ import KVProtocols
 /// The entries of a data directory that belong to neither the node nor its backend: a user's files, a mounted volume,
 /// another node's directory. Maintenance never moves or deletes them.
 package struct ForeignEntries {
-    let names: [String]
+    package let names: [String]
     private let path: String
 
     /// - Parameter files: the files of the directory's backend.
@@ -17,13 +17,21 @@ package struct ForeignEntries {
         let candidates = try disk.entryNames(in: path).filter {
             DataDirectory.mayBelongToBackend($0) && !$0.hasPrefix(".backend")
         }
-        names = candidates.sorted().filter { name in
-            switch files {
-            case .named(let backendNames): !backendNames.contains(name)
-            case .everyFile: name.hasPrefix(".") || !Self.isFile(name, in: path)
-            case .unknown: Self.isCertainlyForeign(name, in: path)
-            }
+        var names: [String] = []
+        for name in candidates where try !files.includes(name, in: path) {
+            if !files.isUnknown || Self.isCertainlyForeign(name, in: path) { names.append(name) }
         }
+        self.names = names.sorted()
+    }
+
+    /// Returns the entries that stay in place when the data is moved aside. If a copy has dropped all attributes, keys
+    /// cannot be told from a user's files, so both move.
+    static func staying(in path: String, backendFiles files: BackendFiles, _ disk: any StorageDisk) throws(StorageError)
+        -> [String]
+    {
+        let names: [String] = try ForeignEntries(in: path, backendFiles: files, disk).names
+        guard case .onePerKey(let recognizer) = files, try recognizer.hasLostAttributes(path) else { return names }
+        return names.filter { $0.hasPrefix(".") || !isFile($0, in: path) }
     }
 
     /// Checks that a backend can store its files in the data directory without a name conflict with the foreign
@@ -34,11 +42,14 @@ package struct ForeignEntries {
     package func requireNoNameConflicts(for files: BackendFiles, created: [String] = []) throws(StorageError) {
         var needed = Set(created)
         if case .named(let backendNames) = files { needed.formUnion(backendNames) }
-        let conflicts = names.filter { needed.contains($0) || files == .everyFile && !$0.hasPrefix(".") }
+        // A backend with a file per key moves an entry away when it needs the name, but some entries must not move.
+        let conflicts = names.filter {
+            needed.contains($0) || files.isOnePerKey && !$0.hasPrefix(".") && Self.isCertainlyForeign($0, in: path)
+        }
         guard !conflicts.isEmpty else { return }
         let listed = conflicts.prefix(3).map { "'\($0)'" }.joined(separator: ", ")
         let more = conflicts.count > 3 ? " and \(conflicts.count - 3) more" : ""
-        let reason = files == .everyFile ? "uses every name in it for a key" : "needs the same names"
+        let reason = files.isOnePerKey ? "can need these names for keys" : "needs the same names"
         throw StorageError(
             .foreign,
             "the data directory also contains \(listed)\(more), but the backend \(reason); move them elsewhere",

@@ -238,24 +238,36 @@ final class StorageView {
     }
 
     /// Scans the partition's versions and replaces its digest. O(keys of the partition).
-    func recomputeDigest(of partition: PartitionID) throws(StorageError) {
+    /// - Returns: the keys whose version is unreadable.
+    @discardableResult
+    func recomputeDigest(of partition: PartitionID) throws(StorageError) -> [Key] {
         // Clear the caches, because they may hold the versions of corrupt or missing records, which the new digest does
         // not contain.
         cachedVersions.forgetPartition(Int(partition.rawValue))
         prefetcher.invalidatePartition(Int(partition.rawValue))
+        let (digest, corruptKeys) = try scanDigest(of: partition, values: false)
+        digests[Int(partition.rawValue)] = digest
+        deferredLookups[Int(partition.rawValue)] = nil
+        return corruptKeys
+    }
+
+    /// Computes the digest of the records that the partition has. With `values`, verifies them too.
+    func scanDigest(
+        of partition: PartitionID, values: Bool
+    ) throws(StorageError) -> (digest: PartitionDigest, corruptKeys: [Key]) {
         var digest = PartitionDigest()
-        var request = ScanRequest(partition: partition, limit: BackendRequestLimits.scanRecords, values: false)
+        var corruptKeys: [Key] = []
+        var request = ScanRequest(partition: partition, limit: BackendRequestLimits.scanRecords, values: values)
         while true {
             let page = try scan(request)
             for entry in page.entries {
                 // A corrupt record is added with the oldest possible version. The digest then differs from those of all
                 // other members, and a leader that compares the digests repairs the record.
                 digest.update(entry.key, from: nil, to: entry.record?.version ?? .zero, seed: digestSeed)
+                if entry.record == nil { corruptKeys.append(entry.key) }
             }
-            guard !page.isLast, let last = page.entries.last else { break }
+            guard !page.isLast, let last = page.entries.last else { return (digest, corruptKeys) }
             request.after = last.key
         }
-        digests[Int(partition.rawValue)] = digest
-        deferredLookups[Int(partition.rawValue)] = nil
     }
 }
