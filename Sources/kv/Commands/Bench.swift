@@ -15,6 +15,7 @@ struct Bench: AsyncParsableCommand {
         subcommands: [BenchBackends.self, BenchCluster.self])
 
     static func write(_ content: Data, to file: String) throws {
+        try OutputLocation.check(file)
         do {
             try content.write(to: URL(filePath: file), options: .atomic)
         } catch {

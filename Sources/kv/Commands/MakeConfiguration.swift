@@ -78,6 +78,7 @@ struct MakeConfiguration: AsyncParsableCommand {
         // Never write a configuration that this binary would reject.
         let (cluster, warnings) = try BackendCheck.load(
             text: text, source: file, knownBackends: BackendRegistry.standard, isLocal: ThisMachine.hasAddress)
+        try OutputLocation.check(file)
         do {
             try Data(text.utf8).write(to: URL(fileURLWithPath: file), options: force ? .atomic : .withoutOverwriting)
         } catch {

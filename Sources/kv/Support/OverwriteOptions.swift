@@ -16,6 +16,7 @@ struct OverwriteOptions: ParsableArguments {
     /// - Throws: `CommandFailure` if the file exists and is neither empty nor JSON of this type, unless `--force` is
     ///   set.
     func checkCanOverwrite(_ path: String, holding type: (some Decodable).Type) throws(CommandFailure) {
+        try OutputLocation.check(path)
         var status = stat()
         guard !force, lstat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG, status.st_size > 0 else { return }
         do {

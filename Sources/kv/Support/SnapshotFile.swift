@@ -60,6 +60,7 @@ struct SnapshotOutput {
     /// `replacing` is set.
     init(_ path: String, replacing: Bool) throws(CommandFailure) {
         self.path = path
+        try OutputLocation.check(path, canStream: true)
         guard path != "-", path != "/dev/stdout" else {
             file = nil
             return
@@ -75,7 +76,7 @@ struct SnapshotOutput {
             throw CommandFailure(.error, "\(path) already exists; choose another name or pass --force")
         }
         do throws(StorageError) {
-            file = try FileReplacement(path, suffix: ".part")
+            file = try FileReplacement(path, suffix: FileReplacement.userPathSuffix)
         } catch {
             throw SnapshotOutput.failure(error)
         }
