@@ -6,17 +6,19 @@ struct KVDialect: LoadDialect {
     private let keys: LoadKeys
     /// The rest of the request line after the path, followed by the `Host` header.
     private let headAfterPath: [UInt8]
-    /// The request bodies from which writes choose at random. Each is a JSON object with one field, `value`.
+    /// The values from which writes choose at random. A record with a shorter value gets a prefix.
     private let values: [[UInt8]]
-    private let valueBytes: Int
+    private let valueLengths: [Int]
 
     init(_ plan: LoadPlan, endpoint: LoadEndpoint) {
         keys = LoadKeys(prefix: plan.prefix)
         headAfterPath = Array(" HTTP/1.1\r\nHost: \(endpoint)\r\n".utf8)
-        values = LoadValues.make(valueBytes: plan.valueBytes, seed: plan.seed).map {
-            Array(#"{"value":""#.utf8) + $0 + Array(#""}"#.utf8)
-        }
-        valueBytes = plan.valueBytes
+        valueLengths = plan.valueLengths ?? [plan.valueBytes]
+        values = LoadValues.make(valueBytes: valueLengths.reduce(1, max), seed: plan.seed)
+    }
+
+    private func randomValue(_ recordNumber: Int, _ random: inout BenchRandom) -> ArraySlice<UInt8> {
+        values[random.below(values.count)].prefix(valueLengths[recordNumber % valueLengths.count])
     }
 
     func encodeRequest(
@@ -38,17 +40,17 @@ struct KVDialect: LoadDialect {
             buffer.writeBytes(headAfterPath)
             buffer.writeStaticString("\r\n")
         case .transact:
-            let value = values[random.below(values.count)].dropFirst()
-            writeTransaction(keys.key(recordNumber), #""op":"put","#, value, into: &buffer)
+            let value = randomValue(recordNumber, &random) + #""}"#.utf8
+            writeTransaction(keys.key(recordNumber), #""op":"put","value":""#, value, into: &buffer)
         case .increment:
             writeTransaction(keys.key(recordNumber) + Array("#".utf8), #""op":"increment"}"#, [], into: &buffer)
         }
     }
 
     /// Appends the request for a transaction that applies the same operation to `key` and to a second key in the same
-    /// slot. `operation` followed by `valueField` is the JSON text after each key, including the closing brace.
+    /// slot. `operation` followed by `remainder` is the JSON text after each key, including the closing brace.
     private func writeTransaction(
-        _ key: [UInt8], _ operation: StaticString, _ valueField: ArraySlice<UInt8>, into buffer: inout ByteBuffer
+        _ key: [UInt8], _ operation: StaticString, _ remainder: ArraySlice<UInt8>, into buffer: inout ByteBuffer
     ) {
         var body = ByteBuffer()
         body.writeStaticString(#"{"then":["#)
@@ -57,7 +59,7 @@ struct KVDialect: LoadDialect {
             body.writeBytes(name)
             body.writeStaticString(#"","#)
             body.writeStaticString(operation)
-            body.writeBytes(valueField)
+            body.writeBytes(remainder)
         }
         body.writeStaticString("]}")
         buffer.writeStaticString("POST /txn")
@@ -78,7 +80,7 @@ struct KVDialect: LoadDialect {
     private func writePut(
         _ recordNumber: Int, condition: [UInt8]?, into buffer: inout ByteBuffer, random: inout BenchRandom
     ) {
-        let value = values[random.below(values.count)]
+        let value = randomValue(recordNumber, &random)
         buffer.writeStaticString("PUT /kv/")
         buffer.writeBytes(keys.key(recordNumber))
         buffer.writeBytes(headAfterPath)
@@ -88,9 +90,10 @@ struct KVDialect: LoadDialect {
             buffer.writeStaticString("\r\n")
         }
         buffer.writeStaticString("Content-Type: application/json\r\nContent-Length: ")
-        buffer.writeString(String(value.count))
-        buffer.writeStaticString("\r\n\r\n")
+        buffer.writeString(String(value.count + #"{"value":""}"#.utf8.count))
+        buffer.writeStaticString("\r\n\r\n{\"value\":\"")
         buffer.writeBytes(value)
+        buffer.writeStaticString(#""}"#)
     }
 
     func parseResponse(
@@ -130,7 +133,7 @@ struct KVDialect: LoadDialect {
             return response.bodyContains(#""acks":"#) ? nil : "a write without acknowledgements"
         case .read, .readModifyWrite:
             guard let value = response.text(after: #""value":""#) else { return "a record without a value" }
-            return value.count == valueBytes ? nil : "a value of \(value.count) bytes"
+            return valueLengths.contains(value.count) ? nil : "a value of \(value.count) bytes"
         }
     }
 }

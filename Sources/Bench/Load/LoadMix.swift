@@ -23,6 +23,14 @@ package struct LoadMix: Sendable, Hashable {
     /// The percentage of each operation. The values add up to 100.
     package var percentages: [LoadOperation: Int]
     package var distribution: LoadDistribution
+    /// The rarer operations that replace some of those in `percentages`. Their shares can be far below one percent.
+    var variants: [LoadOperation: Variant] = [:]
+
+    struct Variant: Hashable {
+        let operation: LoadOperation
+        /// On average, one in this many operations is replaced.
+        let oneIn: Int
+    }
 
     /// The YCSB workloads (Cooper et al., "Benchmarking Cloud Serving Systems with YCSB", 2010), and workloads with a
     /// single kind of operation.
@@ -40,7 +48,29 @@ package struct LoadMix: Sendable, Hashable {
         LoadMix(name: "f", percentages: [.read: 50, .readModifyWrite: 50], distribution: .zipfian),
     ]
 
-    package static func preset(_ name: String) -> LoadMix? { presets.first { $0.name == name } }
+    /// Returns one of `presets`, or the result of `reads(percent:)` for a name from `reads-0` to `reads-100`.
+    package static func preset(_ name: String) -> LoadMix? {
+        (presets + (0...100).map(reads(percent:))).first { $0.name == name }
+    }
+
+    /// The workload of `kv backend compare`. Scans are rare, because each one visits every partition, so that even one
+    /// percent of them would take much of a cluster's time.
+    package static func reads(percent: Int) -> LoadMix {
+        LoadMix(
+            name: "reads-\(percent)", percentages: [.read: percent, .update: 100 - percent], distribution: .uniform,
+            variants: [.read: Variant(operation: .scan, oneIn: 500), .update: Variant(operation: .insert, oneIn: 10)])
+    }
+
+    /// The kinds of operation that the mix can yield.
+    var operations: Set<LoadOperation> {
+        Set(percentages.filter { $0.value > 0 }.keys.flatMap { [$0, variants[$0]?.operation ?? $0] })
+    }
+
+    func nextOperation(randomBelow: (Int) -> Int) -> LoadOperation {
+        let drawn = operation(randomBelow(100))
+        guard let variant = variants[drawn], randomBelow(variant.oneIn) == 0 else { return drawn }
+        return variant.operation
+    }
 
     /// Returns the operation for a number from 0 to 99. A uniformly random number yields the operations in the mix's
     /// proportions.

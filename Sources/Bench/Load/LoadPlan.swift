@@ -8,6 +8,11 @@ package struct LoadPlan: Sendable {
     package var threadCount = 1
     package var recordCount = 100_000
     package var valueBytes = 100
+    /// If it is set, consecutive records cycle through these value lengths instead of having `valueBytes`. It must not
+    /// be empty, and only the target `kv` supports it.
+    package var valueLengths: [Int]?
+    /// The number of records that earlier runs have inserted. This run's inserts follow them, so their keys are new.
+    package var earlierInsertCount = 0
     /// The total number of operations per second, sent on a fixed schedule (open loop). `nil` for a closed loop, in
     /// which each connection sends its next request when it receives a response.
     package var rate: Int?
@@ -22,6 +27,11 @@ package struct LoadPlan: Sendable {
     package var prefix = "bench/"
 
     package init() {}
+
+    /// The key of a record, for callers that write the initial records themselves.
+    package func key(_ recordNumber: Int) -> String {
+        String(decoding: LoadKeys(prefix: prefix).key(recordNumber), as: UTF8.self)
+    }
 
     /// The validation errors that prevent this plan from running.
     package var problems: [String] {
@@ -45,7 +55,7 @@ package struct LoadPlan: Sendable {
             !prefix.isEmpty && prefix.utf8.count <= 64
                 && prefix.utf8.allSatisfy { 0x61...0x7A ~= $0 || 0x30...0x39 ~= $0 || [0x2D, 0x2F, 0x2E].contains($0) },
             "the key prefix must be 1 to 64 characters of a-z, 0-9, '-', '.', '/'")
-        for operation in LoadOperation.allCases where mix.percentages[operation, default: 0] > 0 {
+        for operation in LoadOperation.allCases where mix.operations.contains(operation) {
             require(target.operations.contains(operation), "\(target.rawValue) does not support \(operation.rawValue)")
         }
         return problems

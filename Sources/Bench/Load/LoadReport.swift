@@ -14,7 +14,8 @@ package struct LoadReport {
     /// The label and the text of each line that describes the measurement.
     var facts: [(String, String)] {
         let mix = LoadOperation.allCases.compactMap { operation in
-            plan.mix.percentages[operation].map { "\($0)% \(operation.rawValue)" }
+            let variant = plan.mix.variants[operation].map { " (1 in \($0.oneIn): \($0.operation.rawValue))" } ?? ""
+            return plan.mix.percentages[operation].map { "\($0)% \(operation.rawValue)\(variant)" }
         }
         var facts = [
             ("target", "\(plan.target.rawValue): \(plan.endpoints.map(\.description).joined(separator: " "))"),

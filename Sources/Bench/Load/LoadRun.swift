@@ -26,10 +26,10 @@ package enum LoadRun {
         switch plan.target {
         case .kv:
             let dialects = plan.endpoints.map { KVDialect(plan, endpoint: $0) }
-            return try await perform(plan, nil, progress) { dialects[$0] }
+            return try await withWorkers(plan, dialect: { dialects[$0] }) { try await runPhases($0, plan, progress) }
         case .etcd:
             let dialects = plan.endpoints.map { EtcdDialect(plan, endpoint: $0) }
-            return try await perform(plan, nil, progress) { dialects[$0] }
+            return try await withWorkers(plan, dialect: { dialects[$0] }) { try await runPhases($0, plan, progress) }
         case .redis:
             let cluster = try await RedisMaster.discover(plan.endpoints)
             var plan = plan
@@ -38,17 +38,31 @@ package enum LoadRun {
                 throw LoadError("the cluster has \(cluster.count) masters: " + plan.problems.joined(separator: "; "))
             }
             let dialect = RedisDialect(plan)
-            return try await perform(plan, cluster.map(\.slots), progress) { _ in dialect }
+            return try await withWorkers(plan, slotsPerServer: cluster.map(\.slots), dialect: { _ in dialect }) {
+                try await runPhases($0, plan, progress)
+            }
         }
     }
 
-    /// Runs the test. `slotsPerServer` is `nil` if every server serves every record. `dialect` takes a server's index
-    /// in `plan.endpoints`.
-    private static func perform<Dialect: LoadDialect>(
-        _ plan: LoadPlan, _ slotsPerServer: [[ClosedRange<UInt16>]]?,
-        _ progress: @escaping @Sendable (Progress) -> Void,
-        dialect: @escaping @Sendable (Int) -> Dialect
-    ) async throws -> LoadResult {
+    /// Sends the plan's mix in a closed loop to kvstore nodes that already have the records, without a warm-up.
+    /// - Returns: the outcomes, and the seconds until the last response.
+    package static func sendMix(
+        _ plan: LoadPlan, seconds: Double
+    ) async throws -> (tally: LoadTally, seconds: Double) {
+        let dialects = plan.endpoints.map { KVDialect(plan, endpoint: $0) }
+        return try await withWorkers(plan, dialect: { dialects[$0] }) { workers in
+            try await runPhase(workers, "measuring", 0, { _ in }) {
+                LoadPhase(kind: .mix, startsAt: $0, endsAt: $0 + UInt64(seconds * 1e9), checksContent: false)
+            }
+        }
+    }
+
+    /// Runs `body` with connected workers, which stop sending if the task is cancelled. `slotsPerServer` is `nil` if
+    /// every server serves every record. `dialect` takes a server's index in `plan.endpoints`.
+    private static func withWorkers<Dialect: LoadDialect, Value>(
+        _ plan: LoadPlan, slotsPerServer: [[ClosedRange<UInt16>]]? = nil,
+        dialect: @escaping @Sendable (Int) -> Dialect, body: ([LoadWorker<Dialect>]) async throws -> Value
+    ) async throws -> Value {
         let keys = LoadKeys(prefix: plan.prefix)
         let serverRecords = plan.endpoints.indices.map { LoadServerRecords(slots: slotsPerServer?[$0], keys: keys) }
         for (endpoint, heldRecords) in zip(plan.endpoints, serverRecords)
@@ -64,10 +78,16 @@ package enum LoadRun {
                 stopFlag: stop,
                 makeDialect: dialect)
         }
-        let result: Result<LoadResult, any Error>
+        let result: Result<Value, any Error>
         do {
             try await connect(workers, plan)
-            result = .success(try await runPhases(workers, plan, progress))
+            let value = try await withTaskCancellationHandler {
+                try await body(workers)
+            } onCancel: {
+                stop.set()
+            }
+            try Task.checkCancellation()
+            result = .success(value)
         } catch {
             result = .failure(error)
         }

@@ -29,6 +29,11 @@ package struct LoadTally: Sendable {
 
     package func latency(_ operation: LoadOperation) -> LatencyHistogram { latencies[operation.index] }
 
+    /// The number of these operations that did not fail, including those that completed after the phase's end.
+    package func successCount(of operations: [LoadOperation]) -> Int {
+        operations.reduce(0) { $0 + latency($1).countAsInt }
+    }
+
     /// The latencies of all kinds of operation in one histogram.
     package var combinedLatency: LatencyHistogram {
         var all = LatencyHistogram()

@@ -48,7 +48,7 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
     ///   - index: this worker's index among the `plan.threadCount` workers.
     ///   - serverRecords: the records of each server.
     ///   - rankGenerator: a zipfian generator for the plan's records; `nil` if the distribution needs none.
-    ///   - stopFlag: a flag that the workers share. A worker sets it if loading fails, and stops loading once it is
+    ///   - stopFlag: a flag that the workers share. A worker sets it if loading fails, and stops sending once it is
     ///     set.
     ///   - makeDialect: returns the dialect for the server with the given index in `plan.endpoints`.
     init(
@@ -74,7 +74,7 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
                 repeating: LoadCursor(next: first + index, step: plan.threadCount, end: end), count: cursorCount)
         }
         loadingCursors = makeCursors(0, plan.recordCount)
-        insertCursors = makeCursors(plan.recordCount, .max / 2)
+        insertCursors = makeCursors(plan.recordCount + plan.earlierInsertCount, .max / 2)
     }
 
     // MARK: - Connections
@@ -188,7 +188,7 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
     private func sendNextOperation(_ connection: LoadConnection<Dialect>) {
         guard let phase else { return }
         let now = BenchClock.now()
-        guard now < phase.endsAt, !(phase.kind == .loading && stopFlag.isSet) else { return finishIfOver(now) }
+        guard now < phase.endsAt, !stopFlag.isSet else { return finishIfOver(now) }
         guard connection.isFree else { return }
         guard phase.interval != nil else { return send(on: connection, due: max(now, phase.startsAt), phase) }
         idleConnections.add(connection)
@@ -232,7 +232,7 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
             }
             number = next
         } else {
-            operation = plan.mix.operation(chooser.randomBelow(100))
+            operation = plan.mix.nextOperation { chooser.randomBelow($0) }
             if operation == .insert {
                 guard let next = insertCursors[cursorIndex(of: connection)].take(where: heldRecords.contains) else {
                     return
@@ -255,7 +255,7 @@ final class LoadWorker<Dialect: LoadDialect>: @unchecked Sendable {
         guard let phase, let completion, inFlightCount == 0 else { return }
         switch phase.kind {
         case .loading: guard stopFlag.isSet || loadingCursors.allSatisfy({ $0.next >= $0.end }) else { return }
-        case .mix: guard now >= phase.endsAt else { return }
+        case .mix: guard stopFlag.isSet || now >= phase.endsAt else { return }
         }
         tally.neverSentCount = max(0, phase.scheduledOperationCount - sentScheduledCount)
         idleConnections.remove { _ in true }

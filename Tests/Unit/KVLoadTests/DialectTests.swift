@@ -56,6 +56,14 @@ import Testing
         #expect(String(buffer: buffer).contains("\r\nIf-Match: \"7\"\r\n"))
     }
 
+    @Test func `kv records cycle through the value lengths`() {
+        var plan = plan
+        plan.valueLengths = [0, 30]
+        let dialect = KVDialect(plan, endpoint: endpoint)
+        #expect(request(dialect, .update, 2).hasSuffix("Content-Length: 12\r\n\r\n{\"value\":\"\"}"))
+        #expect(request(dialect, .insert, 3).contains("Content-Length: 42\r\n"))
+    }
+
     @Test func `kv responses are parsed`() throws {
         let dialect = KVDialect(plan, endpoint: endpoint)
         let read = LoadRequestContext(operation: .read, checksContent: true)

@@ -63,6 +63,16 @@ import Testing
         }
     }
 
+    @Test func `a share of reads includes scans, and its writes include inserts`() throws {
+        let mix = try #require(LoadMix.preset("reads-60"))
+        var random = BenchRandom(seed: 1)
+        var counts: [LoadOperation: Int] = [:]
+        for _ in 0..<50_000 { counts[mix.nextOperation { random.below($0) }, default: 0] += 1 }
+        #expect(Set(counts.keys) == mix.operations && 29_500...30_500 ~= counts[.read, default: 0])
+        #expect(35...85 ~= counts[.scan, default: 0] && 1850...2150 ~= counts[.insert, default: 0])
+        #expect(LoadMix.reads(percent: 0).operations == [.update, .insert] && LoadMix.preset("reads-101") == nil)
+    }
+
     @Test func `record numbers are issued once, and only for records that the server holds`() {
         var cursor = LoadCursor(next: 1, step: 2, end: 10)
         var taken: [Int] = []
