@@ -55,7 +55,7 @@ struct kv_store : Store {
     std::vector<uint64_t> records;
     uint64_t counted_opening = 0;
     std::atomic<uint64_t> total{0};
-    /* Whether the last batch failed for lack of space. */
+    /* Whether a batch has failed for lack of space since the last write. */
     bool was_full = false;
     Reclaimer reclaimer{*this};
 };
@@ -427,7 +427,7 @@ Status add(const kv_operation &operation, rocksdb::WriteBatch *batch, Counter *c
     return operation.kind == KV_PUT ? batch->Put(key, slice(operation.value)) : batch->Delete(key);
 }
 
-Status write_batch(kv_store *store, const kv_operation *operations, size_t count) {
+Status write_batch(kv_store *store, const kv_operation *operations, size_t count, bool *is_admitted) {
     rocksdb::WriteBatch batch;
     Counter counter(store);
     Status status;
@@ -437,25 +437,36 @@ Status write_batch(kv_store *store, const kv_operation *operations, size_t count
     status = store->admit(batch.GetDataSize());
     /* Deletes may take the last free bytes, because they lead to more. */
     if (is_full(status) && !counter.has_values && !store->events->is_stopped) status = Status::OK();
+    *is_admitted = status.ok();
     if (status.ok()) status = store->write(&batch, counter.replaced_bytes);
-    if (status.ok()) counter.commit();
+    if (!status.ok()) return status;
+    counter.commit();
+    store->was_full = false;
     return status;
 }
 
 int32_t apply(kv_store *store, const kv_operation *operations, size_t count, kv_error *error) {
     return guarded(error, KV_POISONED, [&]() -> int32_t {
         const std::lock_guard<std::mutex> lock(store->writer);
-        Status status = store->resume();
-        if (status.ok() && store->counted_opening != store->openings && load_counts(store, error) != KV_OK) return KV_POISONED;
-        if (status.ok()) status = write_batch(store, operations, count);
+        Status status;
+        /* If it was a background job that ran out of space, the batch may still fit. */
+        for (int attempt = 0; attempt < 2; attempt++) {
+            status = store->resume();
+            if (!status.ok()) break;
+            if (store->counted_opening != store->openings && load_counts(store, error) != KV_OK) return KV_POISONED;
+            bool is_admitted = false;
+            status = write_batch(store, operations, count, &is_admitted);
+            if (!is_full(status) || is_admitted || !store->events->is_stopped) break;
+        }
         /* The failed batch may be complete in the log. If so, it must become visible now, and not at some later time. */
         if (is_full(status)) {
             const Status settled = store->settle();
             if (!settled.ok()) status = settled;
         }
-        const bool was_full = std::exchange(store->was_full, is_full(status));
         if (status.ok()) return KV_OK;
-        if (was_full && is_full(status)) return fail(error, KV_FULL, "the disk is still full; free some space", status.ToString());
+        if (is_full(status) && std::exchange(store->was_full, true)) {
+            return fail(error, KV_FULL, "the disk is still full; free some space", status.ToString());
+        }
         return fail_of(error, status, "cannot write a batch") == KV_FULL ? KV_FULL : KV_POISONED;
     });
 }
@@ -496,6 +507,17 @@ int32_t close_store(kv_store *store, kv_error *error) {
     });
 }
 
+/* If a user has files in the directory, it is renamed instead, because a compacted copy needs its name. */
+int32_t remove_directory(const std::string &path, kv_error *error) {
+    if (rmdir(path.c_str()) == 0 || errno == ENOENT) return KV_OK;
+    if (errno != ENOTEMPTY && errno != EEXIST) return fail_of_system(error, "cannot remove the rocksdb directory");
+    for (int number = 1;; number++) {
+        const std::string aside = path + "-other-files-" + std::to_string(number);
+        if (access(aside.c_str(), F_OK) == 0) continue;
+        return rename(path.c_str(), aside.c_str()) == 0 ? KV_OK : fail_of_system(error, "cannot rename the rocksdb directory");
+    }
+}
+
 int32_t destroy(kv_store *store, kv_error *error) {
     return guarded(error, KV_IO, [&] {
         std::unique_ptr<kv_store> last(store);
@@ -512,11 +534,7 @@ int32_t destroy(kv_store *store, kv_error *error) {
         if (status.ok()) status = list_own_files(last->directory, &left);
         if (status.ok() && !left.empty()) status = Status::IOError(left[0] + " is left");
         if (!status.ok() && !status.IsNotFound()) return fail_of(error, status, "cannot remove the database");
-        /* The directory stays if a user has files in it. */
-        if (rmdir(last->directory.c_str()) != 0 && errno != ENOENT && errno != ENOTEMPTY) {
-            return fail_of_system(error, "cannot remove the rocksdb directory");
-        }
-        return static_cast<int32_t>(KV_OK);
+        return remove_directory(last->directory, error);
     });
 }
 

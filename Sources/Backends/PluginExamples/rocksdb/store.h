@@ -8,6 +8,7 @@
 
 #include <mutex>
 #include <thread>
+#include <utility>
 
 namespace {
 
@@ -79,12 +80,16 @@ class Store {
     Status admit(uint64_t bytes) {
         const auto attempt = [&] {
             const Status status = adapt(bytes);
-            return status.ok() && Volume(directory).free < bytes + SLACK ? no_space() : status;
+            /* The write can start a background flush, which cannot use the reserve. */
+            const uint64_t needed = bytes + database->buffered_bytes() + SLACK;
+            return status.ok() && Volume(directory).free < needed ? no_space() : status;
         };
         Status status = attempt();
-        if (!is_full(status) || database->buffered_bytes() < SLACK) return status;
-        /* The logs can be much larger than the table file that replaces them. */
-        status = flush();
+        if (!is_full(status)) return status;
+        /* A running compaction returns its space, and logs can be much larger than the table file that replaces them. */
+        status = await_background_jobs();
+        if (status.ok() && database->buffered_bytes() >= SLACK) status = flush();
+        if (status.ok()) status = await_background_jobs();
         return status.ok() ? attempt() : status;
     }
 
@@ -107,21 +112,22 @@ class Store {
         const uint64_t bytes = database->buffered_bytes();
         if (reserve.size() == 0) return job();
         return reserve.lend(bytes, 2 * bytes, [&] {
-            Status status = job();
-            if (!status.ok() || reserve.size() > 0) return status;
+            const Status status = job();
             /* The reserve needs the space of the logs, which a background job deletes after Flush has returned. */
-            status = database->db->PauseBackgroundWork();
-            return status.ok() ? database->db->ContinueBackgroundWork() : status;
+            return status.ok() && reserve.size() == 0 ? await_background_jobs() : status;
         });
     }
 
     /* Fits the automatic compactions to the free space, and the reserve to the largest file that may have to be written. */
     Status adapt(uint64_t incoming_bytes) {
         if (events->is_stopped) return no_space();
-        const bool has_changed = measure_tables();
+        measure_tables();
         const uint64_t buffered = database->buffered_bytes() + incoming_bytes;
-        bool fits = has_space_to_compact(compaction_bytes + buffered);
-        if (fits && may_have_quota && has_changed) {
+        /* The host's ballast is enough for a smaller file. */
+        const uint64_t largest = std::max(largest_table, buffered);
+        const Status reserved = reserve.resize(largest < MIB ? 0 : (largest / MIB + 2) * MIB);
+        bool fits = reserved.ok() && has_space_to_compact(compaction_bytes + buffered);
+        if (fits && may_have_quota && std::exchange(is_probe_due, false)) {
             const Status status = reserve.probe(compaction_bytes + buffered + options.write_buffer_size);
             if (!status.ok() && !is_full(status)) return status;
             may_have_quota = !status.ok();
@@ -133,9 +139,7 @@ class Store {
             if (!status.ok()) return status;
             options.disable_auto_compactions = !fits;
         }
-        /* The host's ballast is enough for a smaller file. */
-        const uint64_t largest = std::max(largest_table, buffered);
-        return reserve.resize(largest < MIB ? 0 : (largest / MIB + 2) * MIB);
+        return reserved;
     }
 
     void write_note() {
@@ -152,6 +156,11 @@ class Store {
     }
 
   private:
+    Status await_background_jobs() {
+        const Status status = database->db->PauseBackgroundWork();
+        return status.ok() ? database->db->ContinueBackgroundWork() : status;
+    }
+
     Status checked(const Status &status) {
         if (is_full(status)) events->is_stopped = true;
         return status;
@@ -186,16 +195,16 @@ class Store {
         return status;
     }
 
-    /* The margin is the free space at which a node with the default disk reserve accepts writes. */
+    /* The margin is the free space at which a node with the default disk reserve accepts writes, plus the logs and
+     * the table file of the writes that arrive during the compaction. */
     bool has_space_to_compact(uint64_t bytes) const {
         const Volume volume(directory);
-        return volume.free >= bytes + std::min(160 * MIB, volume.size / 6);
+        return volume.free >= bytes + std::min(160 * MIB, volume.size / 6) + 3 * options.write_buffer_size;
     }
 
-    /* Returns whether the set of table files may have changed. */
-    bool measure_tables() {
+    void measure_tables() {
         const uint64_t version = database->property(rocksdb::DB::Properties::kCurrentSuperVersionNumber);
-        if (version == measured_version) return false;
+        if (version == measured_version) return;
         measured_version = version;
         const auto tables = database->tables();
         largest_table = 0;
@@ -203,7 +212,7 @@ class Store {
             for (const auto &file : level.files) largest_table = std::max<uint64_t>(largest_table, file.size);
         }
         compaction_bytes = std::min(tables.size, tables.levels[0].size + options.max_compaction_bytes);
-        return true;
+        is_probe_due = true;
     }
 
     std::mutex swapping;
@@ -211,6 +220,8 @@ class Store {
     bool is_writable = false;
     /* After a lack of space, the reported free space is not trusted until an allocation confirms it. */
     bool may_have_quota = false;
+    /* That allocation is tried once for each set of table files, because it can briefly use up a quota. */
+    bool is_probe_due = false;
     /* rocksdb/acknowledged */
     int note = -1;
     uint64_t acknowledged = 0;
