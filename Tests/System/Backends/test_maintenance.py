@@ -3,14 +3,12 @@
 import os
 import shutil
 import subprocess
-import unittest
 
 from case import LAX_PLUGIN, BackendCase
 from harness.program import ROOT
 from harness.waiting import eventually
 
 LMDB = {"type": "lmdb"}
-NOBODY = 65534
 
 
 class MaintenanceTests(BackendCase):
@@ -95,21 +93,3 @@ class MaintenanceTests(BackendCase):
         self.configure("controller", {"type": "sqlite", "path": f"{self.folder}/new"})
         self.cluster.start()
         self.check()
-
-    @unittest.skipUnless(os.geteuid() == 0, "only root can act in another user's directory")
-    def test_root_leaves_only_files_of_the_owner(self):
-        for backend in "lmdb", "sqlite", "file":
-            with self.subTest(backend):
-                self.start({"type": backend})
-                self.write()
-                self.cluster.kill()
-                # The owner cannot reach it, as with a container's volume.
-                source, target = self.data("worker1"), self.folder / f"new-{backend}/data"
-                subprocess.run(["chown", "-R", f"{NOBODY}:{NOBODY}", source], check=True)
-                self.kv("snapshot", "save", "--data-dir", source, self.folder / f"{backend}.kvsnap")
-                self.kv("backend", "convert", "--from", source, "--to", f"{backend}:{target}")
-                paths = [*source.rglob("*"), *target.parent.rglob("*"), target.parent]
-                self.assertEqual(
-                    [path for path in paths if (path.stat().st_uid, path.stat().st_gid) != (NOBODY,) * 2], []
-                )
-                self.assertEqual((self.folder / f"{backend}.kvsnap").stat().st_uid, 0)

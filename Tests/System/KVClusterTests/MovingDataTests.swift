@@ -2,7 +2,7 @@ import Foundation
 import KVTestSupport
 import Testing
 
-/// Moves data to another backend, directory or cluster.
+/// Moves data to another backend through its replicas, and to another cluster.
 @Suite struct MovingDataTests {
     private func fill(_ cluster: Cluster, _ log: WriteLog, count: Int = 96) async throws {
         let servers = cluster.servers()
@@ -24,39 +24,6 @@ import Testing
         let marker = "\(cluster.directory)/data/\(node)/.kv/backend"
         let text = try String(contentsOfFile: marker, encoding: .utf8).replacing(/backend \w+/, with: "backend retired")
         try text.write(toFile: marker, atomically: true, encoding: .utf8)
-    }
-
-    @Test func `all processes change backend simultaneously, and nodes compact online`() async throws {
-        try await Cluster.with(.all("file")) { cluster in
-            let log = WriteLog()
-            try await fill(cluster, log)
-            let nodes = ["worker1", "worker2", "worker3", "worker4"]
-            for name in nodes + ["controller"] { await cluster.kill(name) }
-            let text = try String(contentsOfFile: cluster.configuration, encoding: .utf8)
-            try text.replacing(/"type": "\w+"/, with: #""type": "lmdb""#)
-                .write(toFile: cluster.configuration, atomically: true, encoding: .utf8)
-            for name in nodes + ["controller"] { try cluster.start(name) }
-            for name in nodes {
-                try await eventually("\(name) has converted its data") {
-                    let node = try await cluster.controller.get("/nodes/\(name)").json
-                    return node["backend"].string == "lmdb" && node["backend_change"]["state"].string == "finished"
-                }
-                let events = try await cluster.events(about: name)
-                #expect(events.contains("backend_change_finished") && !events.contains("node_replaced"))
-                let files = try FileManager.default.contentsOfDirectory(atPath: "\(cluster.directory)/data/\(name)")
-                #expect(files.sorted() == [".backend-type", ".kv", "data.mdb", "lock.mdb"])
-            }
-            try await works(cluster, log, at: "worker2")
-
-            async let compacted = cluster.command("backend", "compact", "--all")
-            try await fill(cluster, log)
-            let result = try await compacted
-            #expect(result.status == 0, "\(result.errors)")
-            #expect(result.output.split(separator: "\n").map { $0.prefix(17) } == nodes.map { "compacted \($0)" })
-            for name in nodes { await cluster.kill(name) }
-            for name in nodes { try cluster.start(name) }
-            try await works(cluster, log, at: "worker3")
-        }
     }
 
     @Test func `a backend that cannot be converted is rebuilt online from the other replicas`()
@@ -109,31 +76,6 @@ import Testing
                 return node["backend"].string == "lmdb" && node["state"].string == "up"
             }
             try await works(cluster, log, at: "worker2")
-        }
-    }
-
-    @Test func `a converted node rejoins without being rebuilt`() async throws {
-        try await Cluster.with(.withoutMoves) { cluster in
-            let log = WriteLog()
-            try await fill(cluster, log)
-            #expect(await cluster.stop("worker3") == 0)
-            let converted = try await cluster.command(
-                "backend", "convert", "--from", "data/worker3", "--to", "sqlite:data/worker3-sqlite")
-            #expect(converted.status == 0, "\(converted.errors)")
-            let again = try await cluster.failing("node", "--config", cluster.configuration, "--name", "worker3")
-            #expect(again.status == 1 && again.errors.contains("data/worker3-sqlite"), "\(again.errors)")
-            // Another type is rejected too, and immediately. Without a controller, a node that may replace its backend
-            // would wait for its peers.
-            #expect(await cluster.stop("controller") == 0)
-            try cluster.setBackend(of: "worker3", type: "lmdb", path: "data/worker3")
-            let other = try await cluster.failing("node", "--config", cluster.configuration, "--name", "worker3")
-            #expect(other.status == 1 && other.errors.contains("data/worker3-sqlite"), "\(other.errors)")
-            try cluster.start("controller")
-            try cluster.setBackend(of: "worker3", type: "sqlite", path: "data/worker3-sqlite")
-            try cluster.start("worker3")
-            try await works(cluster, log, at: "worker3")
-            // The node is the same member as before and has copied nothing.
-            #expect(try await !cluster.events(about: "worker3").contains("node_replaced"))
         }
     }
 

@@ -13,10 +13,6 @@ struct ClusterSettings: Sendable {
     var heartbeat = 200
     var failAfter = 1_500
     var replaceAfter = 1_500
-    /// Data directories other than `data/NAME`, by node name or `controller`.
-    var directories: [String: String] = [:]
-    /// JSON objects, by name of the node.
-    var limits: [String: String] = [:]
 
     /// Nodes that keep their replicas however long they are down.
     static var withoutMoves: ClusterSettings {
@@ -46,12 +42,10 @@ struct ClusterSettings: Sendable {
     func json(_ addresses: Addresses) -> String {
         let nodes = zip(self.nodes, backends).enumerated().map { index, node in
             let (name, backend) = node
-            let path = directories[name] ?? "data/\(name)"
-            let limits = self.limits[name].map { ", \"limits\": \($0)" } ?? ""
             return """
                 {"name": "\(name)", "listen": "127.0.0.1:\(addresses.listen[index])",
                  "peer_listen": "127.0.0.1:\(addresses.peer[index])",
-                 "backend": {"type": "\(backend)", "path": "\(path)"}\(limits)}
+                 "backend": {"type": "\(backend)", "path": "data/\(name)"}}
                 """
         }
         return """
@@ -61,7 +55,7 @@ struct ClusterSettings: Sendable {
                 \(replication.map { "\"replication\": \($0)," } ?? "")
                 "heartbeat_ms": \(heartbeat), "fail_after_ms": \(failAfter), "replace_after_ms": \(replaceAfter)},
               "controller": {"listen": "127.0.0.1:\(addresses.controller)",
-                "backend": {"type": "\(controllerBackend)", "path": "\(directories["controller"] ?? "data/controller")"}},
+                "backend": {"type": "\(controllerBackend)", "path": "data/controller"}},
               "nodes": [\(nodes.joined(separator: ",\n"))]
             }
             """
