@@ -6,19 +6,12 @@ struct KVDialect: LoadDialect {
     private let keys: LoadKeys
     /// The rest of the request line after the path, followed by the `Host` header.
     private let headAfterPath: [UInt8]
-    /// The values from which writes choose at random. A record with a shorter value gets a prefix.
-    private let values: [[UInt8]]
-    private let valueLengths: [Int]
+    private let values: LoadRecordValues
 
     init(_ plan: LoadPlan, endpoint: LoadEndpoint) {
         keys = LoadKeys(prefix: plan.prefix)
         headAfterPath = Array(" HTTP/1.1\r\nHost: \(endpoint)\r\n".utf8)
-        valueLengths = plan.valueLengths ?? [plan.valueBytes]
-        values = LoadValues.make(valueBytes: valueLengths.reduce(1, max), seed: plan.seed)
-    }
-
-    private func randomValue(_ recordNumber: Int, _ random: inout BenchRandom) -> ArraySlice<UInt8> {
-        values[random.below(values.count)].prefix(valueLengths[recordNumber % valueLengths.count])
+        values = plan.values ?? LoadRecordValues(lengths: [plan.valueBytes], seed: plan.seed)
     }
 
     func encodeRequest(
@@ -40,7 +33,7 @@ struct KVDialect: LoadDialect {
             buffer.writeBytes(headAfterPath)
             buffer.writeStaticString("\r\n")
         case .transact:
-            let value = randomValue(recordNumber, &random) + #""}"#.utf8
+            let value = values.value(of: recordNumber) { random.below($0) } + #""}"#.utf8
             writeTransaction(keys.key(recordNumber), #""op":"put","value":""#, value, into: &buffer)
         case .increment:
             writeTransaction(keys.key(recordNumber) + Array("#".utf8), #""op":"increment"}"#, [], into: &buffer)
@@ -80,7 +73,7 @@ struct KVDialect: LoadDialect {
     private func writePut(
         _ recordNumber: Int, condition: [UInt8]?, into buffer: inout ByteBuffer, random: inout BenchRandom
     ) {
-        let value = randomValue(recordNumber, &random)
+        let value = values.value(of: recordNumber) { random.below($0) }
         buffer.writeStaticString("PUT /kv/")
         buffer.writeBytes(keys.key(recordNumber))
         buffer.writeBytes(headAfterPath)
@@ -133,7 +126,7 @@ struct KVDialect: LoadDialect {
             return response.bodyContains(#""acks":"#) ? nil : "a write without acknowledgements"
         case .read, .readModifyWrite:
             guard let value = response.text(after: #""value":""#) else { return "a record without a value" }
-            return valueLengths.contains(value.count) ? nil : "a value of \(value.count) bytes"
+            return values.lengths.contains(value.count) ? nil : "a value of \(value.count) bytes"
         }
     }
 }

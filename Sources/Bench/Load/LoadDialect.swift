@@ -90,11 +90,11 @@ struct LoadKeys: Sendable {
 }
 
 /// Alphanumeric values of one length, generated before the measurement.
-package enum LoadValues {
+enum LoadValues {
     private static let alphabet = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789".utf8)
 
     /// Generates 2 to 64 different values. Together they take at most 4 MiB, unless two values already exceed that.
-    package static func make(valueBytes: Int, seed: UInt64) -> [[UInt8]] {
+    static func make(valueBytes: Int, seed: UInt64) -> [[UInt8]] {
         var random = BenchRandom(seed: seed)
         return (0..<max(2, min(64, (4 << 20) / valueBytes))).map { _ in
             (0..<valueBytes).map { _ in alphabet[random.below(alphabet.count)] }

@@ -8,9 +8,8 @@ package struct LoadPlan: Sendable {
     package var threadCount = 1
     package var recordCount = 100_000
     package var valueBytes = 100
-    /// If it is set, consecutive records cycle through these value lengths instead of having `valueBytes`. It must not
-    /// be empty, and only the target `kv` supports it.
-    package var valueLengths: [Int]?
+    /// Values to write instead of those of `valueBytes`. Only the target `kv` supports them.
+    package var values: LoadRecordValues?
     /// The number of records that earlier runs have inserted. This run's inserts follow them, so their keys are new.
     package var earlierInsertCount = 0
     /// The total number of operations per second, sent on a fixed schedule (open loop). `nil` for a closed loop, in

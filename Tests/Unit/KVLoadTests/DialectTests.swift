@@ -58,7 +58,7 @@ import Testing
 
     @Test func `kv records cycle through the value lengths`() {
         var plan = plan
-        plan.valueLengths = [0, 30]
+        plan.values = LoadRecordValues(lengths: [0, 30], seed: 1)
         let dialect = KVDialect(plan, endpoint: endpoint)
         #expect(request(dialect, .update, 2).hasSuffix("Content-Length: 12\r\n\r\n{\"value\":\"\"}"))
         #expect(request(dialect, .insert, 3).contains("Content-Length: 42\r\n"))
