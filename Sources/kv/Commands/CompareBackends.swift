@@ -12,17 +12,19 @@ struct CompareBackends: AsyncParsableCommand {
         commandName: "compare", abstract: "Measure the storage backends on this machine and recommend one.",
         discussion: """
             Every backend stores the same data in a temporary directory under --path, which is removed afterwards. \
-            Use the disk that will hold your data, on an otherwise idle machine. The default run takes about a \
-            minute. It prints a table, the best backend for each column, and the configuration to paste. \
+            Use the disk that will hold your data, on an otherwise idle machine. The default run takes two to \
+            three minutes.
+
+            The recommended backend is the one on which a temporary cluster of three nodes serves the workload \
+            fastest, or lmdb if it ties for that. The workload includes new keys and listings, and is that of \
+            `kv bench cluster --mix reads-90` by default. The report also has the results of each backend without a \
+            node, and the configuration to paste. \
             Differences within the noise are reported as ties. -o raw prints only the recommended backend's name.
 
             A plugin must first pass a durability check, which simulates power cuts and needs permission to use \
             ptrace. If it fails or the check cannot run, the plugin is marked with * and is not ranked or \
             recommended. `kv backend verify` runs all checks. Exits with status 1 if no backend can be recommended.
             """)
-
-    /// Below this number of keys, a backend's fixed overhead distorts the results.
-    private static let minimumReliableKeyCount = 1000
 
     @Option(help: ArgumentHelp("A directory on the disk to test.", valueName: "dir"), completion: .directory)
     var path = "."
@@ -61,7 +63,10 @@ struct CompareBackends: AsyncParsableCommand {
     @Option(help: "The number of rounds, from 3 to 99.")
     var rounds = ComparePlan().rounds
 
-    @Option(help: .duration("How long reads are timed per backend and round. Defaults to 300ms."))
+    @Option(
+        help: .duration(
+            "How long reads are timed per backend and round. Its cluster is measured for ten times as long, up to 60s. "
+                + "Defaults to 300ms."))
     var duration: DurationArgument<Seconds>?
 
     @Option(help: ArgumentHelp("Write a report with bar charts to this file.", valueName: "file"), completion: .file())
@@ -87,8 +92,11 @@ struct CompareBackends: AsyncParsableCommand {
         }
         try directory.checkSpace(for: data, selected.map { try $0.candidate }, plan)
         var warnings = [Build.benchmarkWarning, directory.warning].compactMap(\.self)
-        if data.keyCount < CompareBackends.minimumReliableKeyCount {
+        if data.keyCount < CompareData.minimumReliableKeyCount {
             warnings.append("with only \(counted(data.keyCount, "key")), fixed overhead distorts the results")
+        }
+        if plan.clusterSeconds < ComparePlan().clusterSeconds {
+            warnings.append("with a --duration below the default, write buffers can hide a slow backend")
         }
         for warning in warnings { Output.note("warning: \(warning)") }
 

@@ -108,8 +108,9 @@ struct CompareRunner: Sendable {
             ("measuring reads and writes in \(plan.rounds) rounds", (0..<plan.rounds).map(CompareStep.round)),
             ("deleting keys", [.delete]),
         ]
+        let phaseCount = phases.count + 1
         for (number, phase) in phases.enumerated() {
-            progress.note("[\(number + 1)/\(phases.count)] \(phase.title)")
+            progress.note("[\(number + 1)/\(phaseCount)] \(phase.title)")
             let total = Double(phase.steps.count * backends.count)
             for (round, step) in phase.steps.enumerated() {
                 for turn in backends.indices {
@@ -132,6 +133,12 @@ struct CompareRunner: Sendable {
                 }
             }
         }
+        progress.note("[\(phaseCount)/\(phaseCount)] measuring a cluster on each durable backend")
+        let ranked = rows.indices.filter { rows[$0].durability.isKnownDurable }
+        // The rows' candidates cannot configure a node, because their secret options are masked.
+        let rates = try await ClusterRounds(plan: plan, workload: ClusterWorkload(data, plan), progress: progress)
+            .measure(ranked.map { try backends[$0].candidate }, in: workspace)
+        for (index, rates) in zip(ranked, rates) { rows[index].samples[.cluster] = rates }
         return rows
     }
 
@@ -197,20 +204,4 @@ struct CompareRunner: Sendable {
             return "its process \(termination)" + (lastLine.map { ": \($0)" } ?? "")
         }
     }
-}
-
-/// Prints one line per phase on standard error, and a progress bar if standard error is a terminal. Thread-safe.
-private final class CompareProgress: Sendable {
-    private let bar = Mutex(ProgressBar())
-
-    func show(_ name: String, fraction: Double) { bar.locked { $0.show(name, fraction: fraction) } }
-
-    func note(_ text: String) {
-        bar.locked { bar in
-            bar.erase()
-            Output.note(text)
-        }
-    }
-
-    func end() { bar.locked { $0.erase() } }
 }

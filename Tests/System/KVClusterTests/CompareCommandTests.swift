@@ -27,6 +27,24 @@ import Testing
     private func expectUntouched() throws {
         #expect(try FileManager.default.contentsOfDirectory(atPath: disk.path) == ["data"])
         #expect(try String(contentsOfFile: disk.path + "/data", encoding: .utf8) == "mine")
+        #expect(try serverProcesses().isEmpty)
+    }
+
+    /// The IDs of the nodes and controllers that this test's comparison has started.
+    private func serverProcesses() throws -> [pid_t] {
+        try FileManager.default.contentsOfDirectory(atPath: "/proc").compactMap { pid_t($0) }.filter { id in
+            // A process can exit at any time.
+            let arguments = try? FileHandle(forReadingAtPath: "/proc/\(id)/cmdline")?.readToEnd()
+            return String(decoding: arguments ?? Data(), as: UTF8.self).contains("--config\0\(disk.path)/")
+        }
+    }
+
+    /// Starts a comparison, and returns when its progress includes `text`.
+    private func startComparison(of backends: String, until text: String) async throws -> TestProcess {
+        let arguments = ["--path", disk.path, "--backends", backends, "--keys", "10", "--rounds", "3"]
+        let process = try TestProcess(Executable.path(), ["backend", "compare"] + arguments, log: logs.path + "/kv")
+        try await eventually(text, within: .seconds(300)) { process.errors.contains(text) }
+        return process
     }
 
     @Test func `the printed configuration is valid and has the user's options`() async throws {
@@ -35,7 +53,8 @@ import Testing
             Self.quick + ["--backends", "lmdb", "--option", "lmdb.map_bytes=8388608", "--keys", "50"]
                 + ["--sizes", "4KiB", "--html", page])
         try #require(result.status == 0, "\(result.errors)")
-        #expect(result.output.hasPrefix("50 keys with random values of 4 KiB"))
+        #expect(result.output.hasPrefix("Only lmdb was measured: with 90% reads, its cluster serves "))
+        #expect(result.output.contains("\n50 keys with random values of 4 KiB"))
         #expect(try String(contentsOfFile: page, encoding: .utf8).contains("<svg"))
         let snippet = try #require(result.output.split(separator: "\n").last)
         #expect(snippet.contains(#""options": { "map_bytes": 8388608 }"#))
@@ -67,6 +86,10 @@ import Testing
         #expect(json["workload"]["keys"].integer == 5)
         #expect(json["workload"]["bytes"].integer == keys.joined().utf8.count + 25)
         #expect(json["backends"].list.map { $0["name"].string } == ["file", "sqlite"])
+        for backend in json["backends"].list {
+            #expect(backend["rounds"]["cluster_per_second"].list.count == 3)
+            #expect(try #require(backend["mean"]["cluster_per_second"].integer) > 0)
+        }
         #expect(json["warnings"].strings.contains { $0.contains("only 5 keys") })
 
         try Data(contentsOf: URL(filePath: file)).dropLast().write(to: URL(filePath: file))
@@ -85,7 +108,7 @@ import Testing
     func `bad input is rejected before the load`(arguments: String, status: Int, message: String) async throws {
         let result = try await compare(["--keys", "10"] + arguments.split(separator: " ").map(String.init))
         #expect(result.status == status && result.errors.contains(message), "\(result.errors)")
-        #expect(result.output.isEmpty && !result.errors.contains("[1/3]"))
+        #expect(result.output.isEmpty && !result.errors.contains("[1/4]"))
     }
 
     @Test func `only a plugin that passes the durability check is recommended`() async throws {
@@ -104,6 +127,7 @@ import Testing
         let statuses = backends.map { $0["durability"]["status"].string }
         #expect(statuses == ["passed", "failed", "not_checked", "failed", "not_durable"], "\(result.errors)")
         #expect(backends.map { $0["median"]["writes_per_second"] != .null } == [true, true, true, false, false])
+        #expect(backends.map { $0["mean"]["cluster_per_second"] != .null } == [true, false, false, false, false])
         #expect(json["recommended"]["name"].string == "flawed")
         #expect(json["best"]["writes_per_second"].strings == ["flawed"])
         #expect(result.errors.contains("could not run: the trace is incomplete: symbolic links cannot be traced"))
@@ -129,8 +153,23 @@ import Testing
     @Test func `an interrupted comparison removes its files`() async throws {
         let arguments = ["--path", disk.path, "--backends", "lmdb", "--keys", "10", "--duration", "60s"]
         let process = try TestProcess(Executable.path(), ["backend", "compare"] + arguments, log: logs.path + "/kv")
-        try await eventually("the rounds begin") { process.errors.contains("[2/3]") }
+        try await eventually("the rounds begin") { process.errors.contains("[2/4]") }
         #expect(await process.stop(SIGINT) == 130)
+        try expectUntouched()
+    }
+
+    @Test func `an interrupted comparison stops its running and its paused nodes`() async throws {
+        let process = try await startComparison(of: "lmdb,sqlite", until: "warming up")
+        #expect(try serverProcesses().count == 8)
+        #expect(await process.stop(SIGINT) == 130)
+        try expectUntouched()
+    }
+
+    @Test func `a server that crashes fails the comparison`() async throws {
+        let process = try await startComparison(of: "lmdb", until: "loading the lmdb cluster")
+        try await eventually("the nodes start") { try serverProcesses().count == 4 }
+        kill(try #require(serverProcesses().last), SIGKILL)
+        try await eventually("the comparison fails") { process.errors.contains("cannot measure lmdb in a cluster") }
         try expectUntouched()
     }
 }

@@ -51,6 +51,11 @@ import Testing
         #expect(throws: StorageError.self) { try CompareData(contentsOf: path) }
     }
 
+    @Test func `a cluster gets the lengths of the sampled data`() throws {
+        let data = try sample(10..<20, keys: 10, bytes: 1 << 20)
+        #expect(data.meanKeyLength == 3 && data.valueLengths.sorted() == Array(repeating: 10, count: 9) + [1000])
+    }
+
     @Test func `generated values share no content`() throws {
         let values = entries(try CompareData(sizes: [1024], keys: 100)).values
         let words = values.flatMap { value in stride(from: 0, to: 1024, by: 8).map { value[$0..<$0 + 8] } }
@@ -70,7 +75,9 @@ import Testing
             let factory = try BackendRegistry.factory(type: type)
             let store = CompareStore(factory, path: scratch.path, plan: plan, data: data)
             let steps: [CompareStep] = [.probe, .load, .round(0), .delete]
-            #expect(try Set(steps.flatMap { try store.run($0).keys }) == Set(CompareMetric.allCases))
+            #expect(
+                try Set(steps.flatMap { try store.run($0).keys }) == Set(CompareMetric.allCases).subtracting([.cluster])
+            )
             let backend = try factory.open(BackendContext(path: scratch.path, partitions: BenchKeys.partitionCount))
             let keys = (0..<data.keyCount).map { data.entry($0).key }
             let records = try keys.compactMap { try backend.read($0.partition(of: BenchKeys.partitionCount), $0) }

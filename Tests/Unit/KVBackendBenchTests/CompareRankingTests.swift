@@ -33,8 +33,8 @@ import Testing
     }
 
     @Test func `only repeated disturbances cause a warning`() {
-        #expect(CompareRanking.noiseWarning([row("a", [.mixed: [100, 130, 10, 90, 100]])]) == nil)
-        #expect(CompareRanking.noiseWarning([row("a", [.mixed: [100, 130, 10, 40, 100]])]) != nil)
+        #expect(CompareRanking.noiseWarning([row("a", [.cluster: [100, 130, 10, 90, 100]])]) == nil)
+        #expect(CompareRanking.noiseWarning([row("a", [.cluster: [100, 130, 10, 40, 100]])]) != nil)
     }
 
     @Test func `lower is better for cost metrics`() {
@@ -48,34 +48,32 @@ import Testing
     }
 
     @Test func `a plugin competes only after it has passed the durability check`() {
-        let slow = row("slow", [.mixed: [100]])
+        let slow = row("slow", [.cluster: [100]])
         var plugin = CompareRow(CompareCandidate(name: "fast", type: "plugin", library: "libfast.so"))
-        plugin.samples = [.mixed: [900]]
+        plugin.samples = [.cluster: [900]]
         for durability in [plugin.durability, .failed("lost"), .notDurable, .notChecked("no ptrace")] {
             plugin.durability = durability
-            #expect(CompareRanking.best(at: .mixed, among: [plugin, slow]).map(\.candidate.name) == ["slow"])
-            #expect(CompareRanking.recommend(among: [plugin, slow], readPercent: 90)?.row.candidate.name == "slow")
-            #expect(CompareRanking.recommend(among: [plugin], readPercent: 90) == nil)
+            #expect(CompareRanking.best(at: .cluster, among: [plugin, slow]).map(\.candidate.name) == ["slow"])
+            #expect(CompareRanking.recommend(among: [plugin, slow])?.candidate.name == "slow")
+            #expect(CompareRanking.recommend(among: [plugin]) == nil)
         }
         plugin.durability = .passed
-        #expect(CompareRanking.recommend(among: [plugin, slow], readPercent: 90)?.row.candidate.name == "fast")
+        #expect(CompareRanking.recommend(among: [plugin, slow])?.candidate.name == "fast")
     }
 
-    @Test func `the mixed workload decides the choice, and ties are broken in order`() {
-        func choice(_ readPercent: Int, _ rows: CompareRow...) -> String? {
-            CompareRanking.recommend(among: rows, readPercent: readPercent).map {
-                "\($0.row.candidate.name) \($0.tieBreak?.rawValue ?? "-")"
-            }
-        }
-        let reader = row("reader", [.mixed: [100], .reads: [900], .writes: [10], .bytesPerKey: [300]])
-        let writer = row("writer", [.mixed: [110], .reads: [300], .writes: [20], .bytesPerKey: [300]])
-        let small = row("small", [.mixed: [100], .reads: [900], .writes: [10], .bytesPerKey: [100]])
-        let fast = row("fast", [.mixed: [500], .reads: [1], .writes: [1], .bytesPerKey: [9000]])
-        #expect(choice(90, reader, writer, small, fast) == "fast -")
-        #expect(choice(90, writer, reader) == "reader reads_per_second")
-        #expect(choice(10, reader, writer) == "writer writes_per_second")
-        #expect(choice(90, reader, writer, small) == "small disk_bytes_per_key")
-        #expect(choice(90, reader, row("lmdb", reader.samples)) == "lmdb -")
-        #expect(choice(90) == nil)
+    @Test func `a cluster wins if it is ahead on average and in most rounds`() {
+        #expect(best(.cluster, [100, 100, 100], [115, 98, 115]) == [1])
+        #expect(best(.cluster, [100, 100, 100], [120, 60, 120]) == [0, 1])
+        #expect(best(.cluster, [100, 100, 100], [100, 200, 100]) == [0, 1])
+    }
+
+    @Test func `only the clusters decide the choice, and the default wins a tie`() {
+        func choice(_ rows: CompareRow...) -> String? { CompareRanking.recommend(among: rows)?.candidate.name }
+        let lmdb = row("lmdb", [.cluster: [100], .mixed: [10], .writes: [10], .bytesPerKey: [300]])
+        let fastAlone = row("alone", [.cluster: [104], .mixed: [90], .writes: [90], .bytesPerKey: [100]])
+        let fast = row("fast", [.cluster: [108], .mixed: [1], .writes: [1], .bytesPerKey: [9000]])
+        #expect(choice(fastAlone, lmdb) == "lmdb")
+        #expect(choice(lmdb, fastAlone, fast) == "fast")
+        #expect(choice() == nil)
     }
 }

@@ -24,6 +24,7 @@ import Testing
             var row = CompareRow(candidate)
             if candidate.library != nil { row.durability = durability }
             for _ in 0..<3 { row.add(Dictionary(uniqueKeysWithValues: zip(CompareMetric.allCases, values))) }
+            if row.durability.isKnownDurable { row.samples[.cluster] = [0.02, 0.02, 0.05].map { $0 * values[8] } }
             return row
         }
         let data = try CompareData(sizes: [100, 4096], keys: 200)
@@ -35,8 +36,10 @@ import Testing
         let report = try report()
         let lines = report.text.split(separator: "\n")
         #expect(lines.dropLast().allSatisfy { $0.count <= 80 }, "\(report.text)")
-        #expect(lines[0].hasPrefix("200 keys with random values of 100 B and 4 KiB"))
-        let lmdb = try #require(lines.first { $0.hasPrefix("lmdb  ") }).split(separator: " ").joined(separator: " ")
+        #expect(report.text.replacing("\n", with: " ").hasPrefix(report.recommendation))
+        #expect(lines[4].split(separator: " ") == ["lmdb", "9.00k", "33%"])
+        #expect(lines.contains("200 keys with random values of 100 B and 4 KiB; 5 rounds."))
+        let lmdb = try #require(lines.last { $0.hasPrefix("lmdb  ") }).split(separator: " ").joined(separator: " ")
         #expect(lmdb == "lmdb 2.00M 1.00M 900 ns 1,000 µs 262 1,020 KiB 0 B 1.00 ms")
         #expect(
             report.findings.joined(separator: " ") == """
@@ -44,7 +47,9 @@ import Testing
                 tie for best at write p99 and memory. lmdb and file tie for best at space after deletes. All tie on \
                 open time.
                 """)
-        #expect(report.recommendation == "Use \(Self.odd): with 90% reads, it is the fastest, at 900k operations/s.")
+        #expect(
+            report.recommendation
+                == "Use \(Self.odd): with 90% reads, its cluster serves 27.0k operations/s. It is the fastest.")
     }
 
     @Test func `the configuration is JSON with the user's library and options`() throws {
@@ -59,6 +64,8 @@ import Testing
         #expect(json["best"]["memory_bytes"].strings == ["lmdb", Self.odd])
         #expect(json["backends"].list[0]["median"]["disk_bytes_per_key"].integer == 262)
         #expect(json["backends"].list[0]["rounds"]["open_ns"].list.count == 3)
+        #expect(json["backends"].list[0]["median"]["mixed_per_second"].integer == 300_000)
+        #expect(json["backends"].list[0]["mean"]["cluster_per_second"].integer == 9000)
         #expect(json["workload"]["deleted_keys"].integer == 180)
     }
 
@@ -79,7 +86,8 @@ import Testing
         #expect(text.contains("\(Self.odd)* ") && text.contains(reason) && text.contains(command), "\(report.text)")
         #expect(!text.contains("Writes are synced") && !text.contains("\u{1B}"))
         #expect(!report.findings.joined().contains(Self.odd) && !report.findings.joined().contains("All tie"))
-        #expect(report.recommendation.hasPrefix("Use lmdb: with 90% reads, it is the fastest of the ranked backends"))
+        #expect(report.recommendation.hasPrefix("Use lmdb: with 90% reads, its cluster serves 9.00k operations/s."))
+        #expect(report.recommendation.hasSuffix("It is the fastest of the ranked backends."))
 
         let json = try JSON(Array(report.json()))
         let plugin = json["backends"].list[1]
@@ -96,12 +104,14 @@ import Testing
             #expect(!document.contains("<b>") && !document.contains("Writes are synced"))
         }
         let bars = report.svg.matches(of: #/<rect class="(best|rest)"/#).map { String($0.1) }
-        #expect(stride(from: 1, to: 8 * 3, by: 3).allSatisfy { bars[$0] == "rest" })
+        #expect(stride(from: 1, to: 9 * 3, by: 3).allSatisfy { bars[$0] == "rest" })
     }
 
     @Test func `the only durable backend is recommended without being called the fastest`() throws {
         let report = try report(plugin: .failed("lost"), rows: 1..<3)
-        #expect(report.recommendation == "Use file: it is the only one of these known to be durable.")
+        #expect(
+            report.recommendation == "Use file: with 90% reads, its cluster serves 900 operations/s. "
+                + "It is the only one of these known to be durable.")
         #expect(report.findings.isEmpty)
     }
 
@@ -115,16 +125,18 @@ import Testing
         #expect(json["recommended"] == .null && json["best"]["reads_per_second"] == .list([]))
     }
 
-    @Test func `the HTML report starts with the chart, and both are well-formed`() throws {
+    @Test func `the HTML report starts with the recommendation and the chart, and is well-formed`() throws {
         let report = try report()
         let page = report.html.replacing("<!doctype html>", with: "").replacing(#/<meta [^>]*>/#, with: "")
         for document in [page, report.svg] {
             #expect(XMLParser(data: Data(document.utf8)).parse())
             #expect(!document.contains("<b>") && !document.contains("<script") && !document.contains("href"))
         }
-        #expect(page.contains("</h1>\n<div class=\"scroll\">" + report.svg))
+        #expect(page.contains("</h1>\n<p>Use "))
+        #expect(page.contains("It is the fastest.</p>\n<div class=\"scroll\">" + report.svg))
         let bars = report.svg.matches(of: #/class="(best|rest)" x="\d+" y="\d+" width="(\d+)"/#)
-        #expect(bars.count == 8 * 3)
-        #expect(bars.prefix(3).map { "\($0.1) \($0.2)" } == ["best 250", "rest 25", "rest 12"])
+        #expect(bars.count == 9 * 3)
+        #expect(bars.prefix(3).map { "\($0.1) \($0.2)" } == ["rest 83", "best 250", "rest 8"])
+        #expect(bars[3..<6].map { "\($0.1) \($0.2)" } == ["best 250", "rest 25", "rest 12"])
     }
 }

@@ -1,7 +1,7 @@
 import KVMeasure
 
 /// Panels of horizontal bars in two columns, as an SVG image that carries its own light and dark styles. Each panel has
-/// a linear scale from zero.
+/// a linear scale from zero. The first panel is the main one, and has a row to itself.
 struct BarChart {
     struct Bar {
         let label: String
@@ -45,15 +45,16 @@ struct BarChart {
     var svg: String {
         let panelHeight = (panels.map(\.bars.count).max() ?? 0) * BarChart.rowHeight + 40
         let width = 2 * (BarChart.panelWidth + BarChart.margin)
-        let captionY = (panels.count + 1) / 2 * panelHeight + BarChart.margin + 8
+        let captionY = (panels.count / 2 + 1) * panelHeight + BarChart.margin + 8
         let height = captionY + notes.count * BarChart.noteHeight + BarChart.margin
         let footer = ([caption] + notes).enumerated().map { index, line in
             let y = captionY + index * BarChart.noteHeight
             return "<text class=\"hint\" x=\"\(BarChart.margin)\" y=\"\(y)\">\(HTMLText.escape(line))</text>\n"
         }
         let panelGroups = panels.enumerated().map { index, panel in
-            let x = BarChart.margin + index % 2 * BarChart.panelWidth
-            let y = BarChart.margin + index / 2 * panelHeight
+            let cell = index == 0 ? 0 : index + 1
+            let x = BarChart.margin + cell % 2 * BarChart.panelWidth
+            let y = BarChart.margin + cell / 2 * panelHeight
             return "<g transform=\"translate(\(x),\(y))\">\n\(draw(panel))</g>\n"
         }
         return """

@@ -16,6 +16,8 @@ package struct CompareCandidate: Sendable {
         self.options = options
     }
 
+    var isDefault: Bool { type == "lmdb" }
+
     static let examplePath = "data/worker1"
 
     /// The value of a node's `backend` field with an example path, for the user to paste into a configuration file.

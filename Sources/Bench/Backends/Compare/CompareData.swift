@@ -5,6 +5,8 @@ import KVMeasure
 /// The keys and values that every backend of a comparison stores. There is at least one key.
 package struct CompareData: Sendable {
     package static let defaultKeyCount = 50_000
+    /// Below this number of keys, a backend's fixed overhead distorts the results.
+    package static let minimumReliableKeyCount = 1000
     package static let maximumKeyCount = 5_000_000
     package static let maximumValueBytes = 16 << 20
     package static let maximumSizeCount = 100
@@ -41,6 +43,14 @@ package struct CompareData: Sendable {
 
     /// The length of a key and its value.
     func entryBytes(_ index: Int) -> Int { keys.keys[index].bytes.count + values.length(index) }
+
+    package var meanKeyLength: Int { keys.keys.reduce(0) { $0 + $1.bytes.count } / keyCount }
+
+    /// Value lengths that each stand for an equal share of the keys.
+    package var valueLengths: [Int] {
+        if case .random(let sizes) = values { return sizes }
+        return (0..<keyCount).map(values.length)
+    }
 
     /// Returns the key at `index` and its initial value.
     package func entry(_ index: Int) -> (key: Key, value: [UInt8]) {

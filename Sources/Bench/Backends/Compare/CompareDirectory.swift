@@ -27,8 +27,8 @@ package struct CompareDirectory: Sendable {
             + "data disk"
     }
 
-    /// Checks that the free space covers a generous estimate for the stores of all candidates, which exist at the same
-    /// time.
+    /// Checks that the free space covers a generous estimate for the stores and clusters of all candidates, which exist
+    /// at the same time.
     /// - Throws: `.full` if there are not enough free bytes or inodes.
     package func checkSpace(
         for data: CompareData, _ candidates: [CompareCandidate], _ plan: ComparePlan
@@ -44,7 +44,11 @@ package struct CompareDirectory: Sendable {
         // reclaimed.
         let overwritesPerKey = Double(plan.rounds * batches.batchesPerRound * batches.batchSize) / Double(data.keyCount)
         let perStore = recordBytes * (2.5 + min(1, overwritesPerKey)) + Double(8 << 20)
-        let needed = Double(candidates.count) * perStore + (hasFileBackend ? Double(data.keyCount) * 4096 : 0)
+        // A node also has a journal, and receives new keys. Their number depends on the machine's speed, so it is the
+        // node's disk reserve that keeps them from filling the disk.
+        let perCluster = Double(ComparePlan.nodeCount) * (perStore + Double(64 << 20))
+        let fileCount = hasFileBackend ? (1 + ComparePlan.nodeCount) * data.keyCount : 0
+        let needed = Double(candidates.count) * (perStore + perCluster) + Double(fileCount) * 4096
         let free = Double(FreeBytes.of(blocks: status.f_blocks, available: status.f_bavail, blockSize: status.f_frsize))
         let advice = "use fewer --keys or --backends, or another --path"
         guard needed <= free else {
@@ -54,9 +58,9 @@ package struct CompareDirectory: Sendable {
                     + "free; \(advice)", path: path)
         }
         // File systems without a fixed number of inodes report a total of 0.
-        guard !hasFileBackend || status.f_files == 0 || status.f_favail >= data.keyCount + 1000 else {
+        guard !hasFileBackend || status.f_files == 0 || status.f_favail >= fileCount + 1000 else {
             throw StorageError(
-                .full, "the file backend needs an inode per key, but only \(status.f_favail) are free; \(advice)",
+                .full, "the file backend needs \(fileCount) inodes, but only \(status.f_favail) are free; \(advice)",
                 path: path)
         }
     }

@@ -11,20 +11,23 @@ package enum CompareMetric: String, CaseIterable, Codable, Sendable {
     case afterDeletes = "disk_bytes_after_deletes"
     case memory = "memory_bytes"
     case openTime = "open_ns"
-    /// The rate of reads and writes together, in the proportion that `ComparePlan.readPercent` sets. This metric
-    /// decides the recommendation.
+    /// The rate of reads and writes together, in the proportion that `ComparePlan.readPercent` sets.
     case mixed = "mixed_per_second"
+    /// The rate at which a cluster serves that workload. It decides the recommendation. All other metrics measure the
+    /// backend without a node.
+    case cluster = "cluster_per_second"
 
-    /// The metrics that get a column in the table and a panel in the chart.
-    static let displayed = allCases.filter { $0 != .mixed }
+    /// The metrics that get a column in the table of the backends without a node.
+    static let displayed = allCases.filter { $0 != .mixed && $0 != .cluster }
 
-    var isHigherBetter: Bool { [.reads, .writes, .mixed].contains(self) }
+    var isHigherBetter: Bool { [.reads, .writes, .mixed, .cluster].contains(self) }
 
     /// The smallest difference between two backends that matters. The larger value must be at least `factor` times the
     /// smaller, and exceed it by more than `amount`, which is in the metric's unit.
     var margin: (factor: Double, amount: Double) {
         switch self {
         case .reads, .writes, .mixed: (1.25, 0)
+        case .cluster: (1.05, 0)
         case .readLatency, .writeLatency: (2, 0)
         case .bytesPerKey, .afterDeletes: (1.1, 0)
         case .memory: (1.25, 4 * 1024 * 1024)
@@ -44,6 +47,7 @@ package enum CompareMetric: String, CaseIterable, Codable, Sendable {
         case .memory: "memory"
         case .openTime: "open time"
         case .mixed: "the mixed workload"
+        case .cluster: "cluster operations"
         }
     }
 
@@ -59,12 +63,13 @@ package enum CompareMetric: String, CaseIterable, Codable, Sendable {
         case .memory: ("", "memory")
         case .openTime: ("open", "time")
         case .mixed: ("mixed", "per s")
+        case .cluster: ("cluster", "operations/s")
         }
     }
 
     func format(_ value: Double) -> String {
         switch self {
-        case .reads, .writes, .mixed: CompareText.compactCount(value)
+        case .reads, .writes, .mixed, .cluster: CompareText.compactCount(value)
         case .bytesPerKey:
             value < 100_000 ? BenchFormat.groupedDigits(Int64(value.rounded())) : CompareText.compactCount(value)
         case .readLatency, .writeLatency, .openTime: BenchFormat.duration(nanoseconds: value)

@@ -10,7 +10,14 @@ package struct ComparePlan: Codable, Sendable {
     /// same content.
     package var readSeconds = 0.3
 
+    /// The number of nodes in each backend's cluster. A single node would overstate the differences between backends,
+    /// because it spends no time on replication.
+    package static let nodeCount = 3
+
     package init() {}
+
+    /// How long each backend's cluster is under load in each round.
+    package var clusterSeconds: Double { min(10 * readSeconds, 60) }
 
     /// - Throws: `.invalid`, naming the option that is outside its limits.
     package func validate() throws(StorageError) {

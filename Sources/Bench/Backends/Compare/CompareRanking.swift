@@ -21,13 +21,19 @@ package struct CompareRow: Sendable {
 
     /// The median over all rounds; `nil` if the metric could not be measured.
     package func median(_ metric: CompareMetric) -> Double? { samples[metric].map { BenchSpread($0).median } }
+
+    /// The value that the report shows. For a cluster it is the mean, because the median would ignore a flush that
+    /// slows only some rounds.
+    func result(_ metric: CompareMetric) -> Double? {
+        metric == .cluster ? samples[metric].map { $0.reduce(0, +) / Double($0.count) } : median(metric)
+    }
 }
 
 /// Decides which differences between backends are real and not noise. It has no side effects.
 ///
 /// A machine's speed drifts, so only values of the same round are compared. One backend beats another if it is ahead in
-/// at least four fifths of the rounds, and ahead by the metric's `margin` in more than half of them. Everything else is
-/// a tie.
+/// at least four fifths of the rounds, and ahead by the metric's `margin` in more than half of them. Flushes make a
+/// cluster's rounds uneven, so it needs that margin in the mean instead of the four fifths. Everything else is a tie.
 package enum CompareRanking {
     /// The rows that are ranked: those of backends that are known to be durable.
     package static func ranked(_ rows: [CompareRow]) -> [CompareRow] { rows.filter(\.durability.isKnownDurable) }
@@ -41,25 +47,18 @@ package enum CompareRanking {
         return unbeaten.isEmpty ? rows : unbeaten
     }
 
-    /// Returns the best backend in the mixed workload. Ties are broken by the speed of the workload's more frequent
-    /// operation, then by disk space, then by memory, and finally in favour of the default backend.
-    /// - Returns: `nil` if no row is ranked. `tieBreak` is the metric that decided a tie, if any.
-    package static func recommend(
-        among rows: [CompareRow], readPercent: Int
-    ) -> (row: CompareRow, tieBreak: CompareMetric?)? {
-        var remaining = best(at: .mixed, among: rows)
-        for metric in [readPercent >= 50 ? CompareMetric.reads : .writes, .bytesPerKey, .memory]
-        where remaining.count > 1 {
-            remaining = best(at: metric, among: remaining)
-            if remaining.count == 1 { return (remaining[0], metric) }
-        }
-        return (remaining.first { $0.candidate.type == "lmdb" } ?? remaining.first).map { ($0, nil) }
+    /// Returns the backend with the fastest cluster, or the default backend if it ties for that; `nil` if no row is
+    /// ranked.
+    package static func recommend(among rows: [CompareRow]) -> CompareRow? {
+        let fastest = best(at: .cluster, among: rows)
+        return fastest.first { $0.candidate.isDefault }
+            ?? fastest.max { ($0.result(.cluster) ?? 0) < ($1.result(.cluster) ?? 0) }
     }
 
     /// A warning if a backend's speed varied so much that ties may hide real differences.
     package static func noiseWarning(_ rows: [CompareRow]) -> String? {
         let isNoisy = ranked(rows).contains { row in
-            let rates = (row.samples[.mixed] ?? []).sorted()
+            let rates = (row.samples[.cluster] ?? []).sorted()
             // Ignore the slowest fifth of the rounds, because a backend can lose that many rounds and still win.
             let typicalRates = rates.dropFirst(rates.count / 5)
             return (typicalRates.last ?? 0) > 2 * (typicalRates.first ?? 0)
@@ -75,6 +74,9 @@ package enum CompareRanking {
         let (factor, amount) = metric.margin
         let ahead = rounds.count { $0 > $1 }
         let clearlyAhead = rounds.count { $0 >= $1 * factor && $0 - $1 > amount }
-        return 5 * ahead >= 4 * rounds.count && 2 * clearlyAhead > rounds.count
+        let isAheadOverall =
+            metric == .cluster
+            ? (high.result(metric) ?? 0) >= (low.result(metric) ?? 0) * factor : 5 * ahead >= 4 * rounds.count
+        return isAheadOverall && 2 * clearlyAhead > rounds.count
     }
 }

@@ -16,6 +16,7 @@ extension CompareReport {
             return CompareDocument.Row(
                 name: row.candidate.name, backend: CompareDocument.Backend(row.candidate),
                 ranked: row.durability.isKnownDurable, durability: durability,
+                mean: byMetric { $0 == .cluster ? row.result($0).map(toInteger) : nil },
                 median: byMetric { row.median($0).map(toInteger) }, rounds: byMetric { row.samples[$0]?.map(toInteger) }
             )
         }
@@ -54,6 +55,7 @@ private struct CompareDocument: Encodable {
         let backend: Backend
         let ranked: Bool
         let durability: [String: String]
+        let mean: [String: Int64]
         let median: [String: Int64]
         let rounds: [String: [Int64]]
     }

@@ -1,20 +1,23 @@
 import KVMeasure
 
 extension CompareReport {
-    /// The report for a terminal: the table and the conclusions, wrapped to 80 columns. Commands and the configuration
-    /// snippet are never wrapped.
+    /// The report for a terminal: the recommendation and then the tables, wrapped to 80 columns. Commands and the
+    /// configuration snippet are never wrapped.
     package var text: String {
-        var paragraphs = [CompareText.wrapped(workloadSummary), table, CompareText.wrapped(legend)]
+        var paragraphs = [CompareText.wrapped(recommendation)]
+        if !clusterRows.isEmpty {
+            paragraphs.append(BenchFormat.alignedTable([CompareReport.clusterHeadings] + clusterRows))
+            paragraphs.append(CompareText.wrapped(CompareReport.clusterLegend))
+        }
+        paragraphs.append(CompareText.wrapped(workloadSummary))
+        paragraphs += [[CompareReport.backendsCaption], table, CompareText.wrapped(legend)]
         for exclusion in exclusions {
             let lines = CompareText.wrapped("\(CompareExclusion.footnoteMarker) \(exclusion.textBeforeCommand)")
             paragraphs.append(lines + ["  " + exclusion.command])
         }
         paragraphs.append(findings.flatMap(CompareText.wrapped))
-        let advice = CompareText.wrapped(recommendation)
         if let configurationSnippet {
-            paragraphs += [advice + CompareText.wrapped(CompareReport.pasteHint), ["  " + configurationSnippet]]
-        } else {
-            paragraphs.append(advice)
+            paragraphs += [CompareText.wrapped(CompareReport.pasteHint), ["  " + configurationSnippet]]
         }
         return paragraphs.filter { !$0.isEmpty }.map { $0.joined(separator: "\n") }.joined(separator: "\n\n") + "\n"
     }

@@ -14,20 +14,17 @@ package struct CompareReport: Sendable {
     let totalBytes: Int
     let batchSize: Int
     private let dataSummary: String
-    private let tieBreak: CompareMetric?
 
     /// Returns `nil` if `rows` is empty.
     package init?(
         plan: ComparePlan, data: CompareData, rows: [CompareRow], machine: [(String, String)], warnings: [String]
     ) {
         guard !rows.isEmpty else { return nil }
-        let chosen = CompareRanking.recommend(among: rows, readPercent: plan.readPercent)
         self.plan = plan
         self.rows = rows
         self.machine = machine
         self.warnings = warnings + [CompareRanking.noiseWarning(rows)].compactMap(\.self)
-        recommendedBackend = chosen?.row.candidate
-        tieBreak = chosen?.tieBreak
+        recommendedBackend = CompareRanking.recommend(among: rows)?.candidate
         keyCount = data.keyCount
         totalBytes = data.totalBytes
         dataSummary = data.summary
@@ -49,7 +46,26 @@ package struct CompareReport: Sendable {
         CompareRanking.best(at: metric, among: rows).map(\.candidate.name)
     }
 
-    var workloadSummary: String { "\(dataSummary); medians of \(plan.rounds) rounds." }
+    var workloadSummary: String { "\(dataSummary); \(plan.rounds) rounds." }
+
+    /// The headings of `clusterRows`.
+    static let clusterHeadings = ["backend", "operations/s", "of the fastest"]
+
+    /// The table that decides the recommendation, with the fastest cluster first.
+    var clusterRows: [[String]] {
+        let rates = ranked.map { (name: $0.candidate.name, rate: $0.result(.cluster) ?? 0) }
+        let highest = rates.reduce(Double.leastNormalMagnitude) { max($0, $1.rate) }
+        return rates.sorted { $0.rate > $1.rate }.map { name, rate in
+            [name, CompareText.compactCount(rate), "\(Int((100 * rate / highest).rounded()))%"]
+        }
+    }
+
+    static let clusterLegend = """
+        Each cluster has \(ComparePlan.nodeCount) nodes on this machine. Writes include new keys, and reads include \
+        listings. The rates are means of the rounds, and include the flushes to the backend.
+        """
+
+    static let backendsCaption = "The backends alone, without a node (medians of the rounds):"
 
     /// The legend that explains the columns.
     var legend: String {
@@ -87,29 +103,23 @@ package struct CompareReport: Sendable {
         return scope + sentences
     }
 
-    /// A sentence that states which backend to use, and why.
+    /// States which backend to use, and the rate that decides it.
     package var recommendation: String {
         guard let recommendedBackend else {
             return "No backend is recommended, because none of these is known to be durable."
         }
-        guard rows.count > 1 else { return "Only \(recommendedBackend.name) was measured." }
-        guard ranked.count > 1 else {
-            return "Use \(recommendedBackend.name): it is the only one of these known to be durable."
+        let name = recommendedBackend.name
+        let rate = CompareText.compactCount(rows.first { $0.candidate.name == name }?.result(.cluster) ?? 0)
+        let result = "with \(plan.readPercent)% reads, its cluster serves \(rate) operations/s"
+        guard rows.count > 1 else { return "Only \(name) was measured: \(result)." }
+        let start = "Use \(name): \(result)."
+        guard ranked.count > 1 else { return "\(start) It is the only one of these known to be durable." }
+        let tied = best(at: .cluster).filter { $0 != name }
+        guard !tied.isEmpty else {
+            return "\(start) It is the fastest\(exclusions.isEmpty ? "" : " of the ranked backends")."
         }
-        let fastest = best(at: .mixed)
-        let rate = { (name: String) in
-            CompareText.compactCount(rows.first { $0.candidate.name == name }?.median(.mixed) ?? 0)
-        }
-        let start = "Use \(recommendedBackend.name): with \(plan.readPercent)% reads, it"
-        let scope = exclusions.isEmpty ? "" : " of the ranked backends"
-        guard fastest.count > 1 else {
-            return "\(start) is the fastest\(scope), at \(rate(recommendedBackend.name)) operations/s."
-        }
-        let others = CompareText.list(fastest.filter { $0 != recommendedBackend.name })
-        let reason =
-            tieBreak.map { "and it is better at \($0.phrase)" }
-            ?? (recommendedBackend.type == "lmdb" ? "and it is the default" : "so the choice matters little")
-        return "\(start) ties with \(others) at about \(rate(recommendedBackend.name)) operations/s, \(reason)."
+        let reason = recommendedBackend.isDefault ? "and it is the default" : "so the choice matters little"
+        return "\(start) It ties with \(CompareText.list(tied)), \(reason)."
     }
 
     static let pasteHint = "Put this in each node's configuration, keeping the node's own path:"
