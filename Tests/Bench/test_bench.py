@@ -91,6 +91,12 @@ class ProbeTests(unittest.TestCase):
             probe.seconds_until(lambda: one.requests.gi_frame is None, "the last request")
         self.assertEqual([detail for _, detail in one.successes + one.failures], [1, 2, "503"])
 
+    def test_a_prediction_must_match_the_ratios_and_the_best_backend(self):
+        judge = scenarios.module("choice").judge
+        self.assertEqual(judge("a", {"a": 10, "b": 6}, {"a": 200, "b": 100}), ["0.60, 0.50", "20%", "a", "1.00", "ok"])
+        self.assertEqual(judge("a", {"a": 10, "b": 7}, {"a": 200, "b": 100})[-1], "MISSED")
+        self.assertEqual(judge("a", {"a": 10, "b": 10}, {"a": 85, "b": 100})[-1], "MISSED")
+
     def test_redis_counts(self):
         count = scenarios.module("redis-failover").count
         clients = [

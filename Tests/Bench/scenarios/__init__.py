@@ -25,7 +25,7 @@ from harness.program import ROOT, is_optimized, say
 sys.path.extend([f"{ROOT}/Tests/System/Nemesis", f"{ROOT}/Sources/Clients/Python"])
 
 DEFAULT = "suite"
-NAMES = (DEFAULT, "compare", "availability", "backup", "controller", "idle", "import", "join")
+NAMES = (DEFAULT, "compare", "availability", "backup", "choice", "controller", "idle", "import", "join")
 NAMES += ("compaction", "coordination", "locks", "profile", "redis-failover", "redis-protocol", "slow-links", "speed")
 
 
