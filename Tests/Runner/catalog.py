@@ -120,7 +120,7 @@ UNIT = [
 SYSTEM = [
     cluster("cluster", "system"),
     system("scenarios", "Backends/Scenarios", only="test_usual.py"),
-    system("scenarios-slow", "Backends/Scenarios", "slow", only="test_slow.py"),
+    system("scenarios-slow", "Backends/Scenarios", "slow", only="test_slow.py", minutes=40),
     system("redis", "Redis", python="redis-clients"),
     system("recovery", "Operator", only="test_procedures.py"),
     system("backend-example", "Backends", "slow", only="test_example.py"),

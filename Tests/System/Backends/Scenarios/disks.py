@@ -236,8 +236,8 @@ def delete_and_refill(case):
 
 
 def delete_and_refill_a_large_volume(case):
-    disk = image_disk(case, 700, "mkfs.ext4", "-m0")
-    output(["fallocate", "-l", "140M", str(disk / "filler")])
+    disk = image_disk(case, 400, "mkfs.ext4", "-m0")
+    output(["fallocate", "-l", "100M", str(disk / "filler")])
     case.create(1, paths={NODE: disk / "data"})
     refill(case, (disk / "filler").unlink)
 

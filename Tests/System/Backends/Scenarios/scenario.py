@@ -29,6 +29,14 @@ class Scenario(BackendCase):
         self.allowed = {}
         """For each key, the last acknowledged value and the later ones with unknown outcomes. None is no value."""
 
+    def run(self, result=None):
+        try:
+            return super().run(result)
+        except KeyboardInterrupt:
+            # unittest would leave the disks mounted.
+            self.doCleanups()
+            raise
+
     @property
     def other_backend(self):
         return {"type": "lmdb" if self.backend["type"] == "file" else "file"}

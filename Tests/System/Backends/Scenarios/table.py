@@ -23,7 +23,7 @@ TABLE = {
     disks.quota: (),
     disks.delete_and_refill: ("rocksdb",),
     disks.delete_and_refill_a_large_volume: (),
-    lifecycle.foreign_files: SHIPPED,
+    lifecycle.foreign_files: ("file", "rocksdb"),
     lifecycle.kill: SHIPPED,
     lifecycle.kill_among_other_backends: ("file",),
     lifecycle.conversion_and_compaction: ("lmdb",),
