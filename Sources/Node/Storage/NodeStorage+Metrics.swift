@@ -100,7 +100,7 @@ extension NodeStorage {
             configured: settings.reserveBytes, volumeBytes: directory.ballast.lastMeasurement?.volumeBytes ?? 0)
     }
 
-    /// Updates the measurements in `freeSpace`, which are otherwise a second or two old. Makes one system call.
+    /// Updates the measurements in `freeSpace`, which are otherwise a second or two old. Makes a few system calls.
     package func measureFreeSpace() { directory.ballast.measureFreeSpace() }
 
     /// Reports the disk as full for a few seconds, because a peer's write of this size does not fit.

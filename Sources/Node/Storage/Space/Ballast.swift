@@ -79,7 +79,8 @@ public final class Ballast: Sendable {
 
     func recordMeasurement(_ diskSpace: DiskSpace) {
         let (free, count) = (Int(clamping: diskSpace.freeBytes), targetFileCount(for: diskSpace))
-        unflushedByteLimit.store(max(free, count * fileBytes) / 8, ordering: .relaxed)
+        let quota: Int? = disk is SystemDisk ? SubvolumeQuota(of: directory)?.remainingBytes : nil
+        unflushedByteLimit.store(max(min(free, quota ?? .max), count * fileBytes) / 8, ordering: .relaxed)
         unflushedFileLimit.store(max(Int(clamping: diskSpace.freeInodes), count) / 8, ordering: .relaxed)
         lockedMeasurement.locked {
             $0 = Measurement(

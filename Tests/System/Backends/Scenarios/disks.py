@@ -249,7 +249,6 @@ def quota(case):
     output(["btrfs", "quota", "enable", str(disk)])
     output(["btrfs", "subvolume", "create", volume])
     output(["btrfs", "quota", "rescan", "-w", str(disk)])
-    output(["btrfs", "qgroup", "limit", "96M", volume])
-    # The node cannot see the quota, so only this limit keeps its unflushed writes within the ballast.
-    case.create(1, paths={NODE: f"{volume}/data"}, limits=SMALL_JOURNAL | {"overlay_bytes": 2 * MIB})
+    output(["btrfs", "qgroup", "limit", "128M", volume])
+    case.create(1, paths={NODE: f"{volume}/data"})
     refill(case, lambda: output(["btrfs", "qgroup", "limit", "512M", volume]))
