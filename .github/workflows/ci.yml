@@ -120,6 +120,7 @@ jobs:
           docker build -f docker/Dockerfile --build-arg KV_COMMIT="$GITHUB_SHA" -t kvstore
           --label org.opencontainers.image.source="$GITHUB_SERVER_URL/$GITHUB_REPOSITORY" .
       - run: Tests/System/Packages/image kvstore
+      - run: docker tag kvstore kvstore:local && Tests/System/Packages/compose
       - &login
         run: docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$TOKEN"
         env:
