@@ -18,11 +18,12 @@ struct BenchDirectory: Sendable {
 
     init(existing path: String) { self.path = path }
 
-    /// The disk space that is allocated in the directory, in bytes.
+    /// The disk space that is allocated in the directory, in bytes. Excludes RocksDB's reserve for a full disk, which
+    /// is bounded, but would double the size of a small store.
     func allocatedBytes() throws(StorageError) -> UInt64 {
         var total: UInt64 = 0
         try BenchDirectory.walk(path) { entry, status in
-            total += UInt64(status.st_blocks) * 512
+            if !entry.hasSuffix("/rocksdb/kv-reserve") { total += UInt64(status.st_blocks) * 512 }
             return true
         }
         return total

@@ -21,7 +21,8 @@ struct BenchCluster: AsyncParsableCommand {
             compress data. The load generator competes with servers on the same machine, so its CPU time is \
             reported.
 
-            Workloads: \(LoadMix.presets.map(\.name).joined(separator: ", ")). Workloads a to f follow YCSB, \
+            Workloads: \(LoadMix.presets.map(\.name).joined(separator: ", ")), and reads-0 to reads-100 for \
+            the mix of `kv backend compare` with that percentage of reads. Workloads a to f follow YCSB, \
             except that f uses compare-and-swap, the Zipfian distribution covers existing records, and a scan \
             reads up to 100 records from the start of a 100-record block. Conditional writes that conflict count \
             as completed and are reported. Requests to etcd use its JSON gateway, which is slower than gRPC. \

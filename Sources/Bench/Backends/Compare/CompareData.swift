@@ -4,7 +4,7 @@ import KVMeasure
 
 /// The keys and values that every backend of a comparison stores. There is at least one key.
 package struct CompareData: Sendable {
-    package static let defaultKeyCount = 50_000
+    package static let defaultKeyCount = 20_000
     /// Below this number of keys, a backend's fixed overhead distorts the results.
     package static let minimumReliableKeyCount = 1000
     package static let maximumKeyCount = 5_000_000
