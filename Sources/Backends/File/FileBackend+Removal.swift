@@ -86,13 +86,12 @@ extension FileBackend {
     }
 
     private func wipe(_ partition: PartitionID, _ directories: FileDirectories) throws(StorageError) {
-        let index: KeyIndex = shards[Int(partition.rawValue)].state.withLock { shard in
-            shard.lacksRecords = false
-            defer { shard.index = KeyIndex() }
-            return shard.index
+        let before: FileShard.State = shards[Int(partition.rawValue)].state.withLock { shard in
+            defer { (shard.index, shard.lacksRecords) = (KeyIndex(), false) }
+            return shard
         }
         do throws(StorageError) {
-            try directories.finishWipe(partition, index)
+            try directories.finishWipe(partition, before.index, verifying: before.lacksRecords)
         } catch {
             // The wipe marker remains, so reopening the backend repeats the wipe and would delete later writes too. The
             // backend therefore accepts no more writes.

@@ -183,7 +183,7 @@ public final class FileBackend: StorageBackend {
         let directories = try usableDirectories()
         let indexes = shards.map { shard in shard.state.withLock { $0.index } }
         try close()
-        for index in indexes { try directories.removeRecords(in: index) }
+        for index in indexes { try directories.removeRecords(in: index, verifying: true) }
         for (directory, name) in zip(
             [directories.tombstones, directories.metadata, directories.temporary], FileDirectories.hiddenDirectoryNames)
         {

@@ -64,9 +64,13 @@ final class FileDirectories: Sendable {
         try directory.remove(name)
     }
 
-    func removeRecords(in index: KeyIndex) throws(StorageError) {
+    /// - Parameter verifying: also keeps the files that fail their checksum. Unless the digest has confirmed the index,
+    ///   they may be a user's copies of records.
+    func removeRecords(in index: KeyIndex, verifying: Bool) throws(StorageError) {
         for key in index.page(after: nil, prefix: [], limit: .max).keys {
-            if let location = index.location(of: key) { try removeIfOwn(FileName.name(of: key), in: self[location]) }
+            guard let location = index.location(of: key) else { continue }
+            if verifying, location == .value, try isCorrupt(location, key) { continue }
+            try removeIfOwn(FileName.name(of: key), in: self[location])
         }
     }
 
@@ -78,8 +82,26 @@ final class FileDirectories: Sendable {
         while parent.exists("\(number)/\(name)") { number += 1 }
         let target = try OpenDirectory("\(number)", in: parent)
         try syncDirectories([parent, values])
-        try values.move(name, to: target, as: name)
-        try syncDirectories([target])
+        do throws(StorageError) {
+            try values.move(name, to: target, as: name)
+        } catch {
+            try renameInPlace(name)
+        }
+        try syncDirectories([target, values])
+    }
+
+    /// Another user's directory cannot change its parent, but can get a name that no key has.
+    private func renameInPlace(_ name: String) throws(StorageError) {
+        let shortName = String(String.UnicodeScalarView(name.unicodeScalars.prefix(50)))
+        var number: Int = 1
+        while values.exists("\(shortName)%moved-\(number)") { number += 1 }
+        do throws(StorageError) {
+            try values.move(name, to: values, as: "\(shortName)%moved-\(number)")
+        } catch  where error.code != .full {
+            throw StorageError(
+                .readOnly, "a key needs this name, but the entry cannot be renamed; unmount it, or move it elsewhere",
+                cause: error.cause, path: "\(values.path)/\(name)")
+        }
     }
 
     // MARK: Records
@@ -89,8 +111,9 @@ final class FileDirectories: Sendable {
         do throws(StorageError) {
             _ = try readRecord(location, key)
             return false
-        } catch  where error.code == .damaged {
-            return true
+        } catch  where error.code == .damaged || error.code == .io {
+            // An unreadable block does not show that the file is a user's.
+            return error.code == .damaged
         }
     }
 

@@ -144,7 +144,7 @@ struct FileLoader {
             partitionsToWipe.append(PartitionID(number))
         }
         for partition in partitionsToWipe {
-            try directories.finishWipe(partition, indexes[Int(partition.rawValue)])
+            try directories.finishWipe(partition, indexes[Int(partition.rawValue)], verifying: true)
             indexes[Int(partition.rawValue)] = KeyIndex()
         }
     }
@@ -153,8 +153,8 @@ struct FileLoader {
 extension FileDirectories {
     /// Removes the files of the indexed keys and the partition's metadata, and then the wipe marker. Each step is
     /// durable before the next one starts.
-    func finishWipe(_ partition: PartitionID, _ index: KeyIndex) throws(StorageError) {
-        try removeRecords(in: index)
+    func finishWipe(_ partition: PartitionID, _ index: KeyIndex, verifying: Bool) throws(StorageError) {
+        try removeRecords(in: index, verifying: verifying)
         var names: [String] = []
         _ = try metadata.forEachFile {
             if $0.hasPrefix(FileDirectories.metadataFilePrefix(partition)) { names.append($0) }

@@ -218,9 +218,9 @@ struct StorageRecovery {
         case .purge(let partition, let key):
             view.purge(partition, key, replacing: try currentVersion(partition, key))
         case .wipe(let partition):
+            try keyFileCheck?.willWipe(partition)
             view.wipe(partition)
             digestCorrections[Int(partition.rawValue)] = 0
-            keyFileCheck?.forgetReplacements(in: Int(partition.rawValue))
             partitionsWithLostReplicaState.remove(Int(partition.rawValue))
         case .state(let partition, let state):
             view.save(partition, state)
@@ -238,13 +238,14 @@ struct StorageRecovery {
     /// The version that a replayed entry replaces. If the record is corrupt, its version cannot be subtracted from the
     /// digest, so the digest is marked for recomputation.
     private mutating func currentVersion(_ partition: PartitionID, _ key: Key) throws(StorageError) -> Version? {
+        var version: Version? = .zero
         do {
-            return try view.version(partition, key)
+            version = try view.version(partition, key)
         } catch  where error.code == .damaged {
             partitionsWithStaleDigest.insert(Int(partition.rawValue))
-            keyFileCheck?.recordReplacement(ofUnreadable: key, in: Int(partition.rawValue))
             if manifest == nil { digestCorrections[Int(partition.rawValue)] = nil }
-            return .zero
         }
+        if let version { try keyFileCheck?.willReplace(key, version, in: partition) }
+        return version
     }
 }

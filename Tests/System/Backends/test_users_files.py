@@ -1,7 +1,9 @@
 """What the commands do and advise when a user writes among a backend's files."""
 
 import itertools
+import os
 import re
+import unittest
 
 from case import BackendCase
 from harness.configuration import CONTROLLER
@@ -49,6 +51,26 @@ class UsersFileTests(BackendCase):
         for _ in range(2):
             self.kv("snapshot", "save", "--force", data / "nightly")
         self.assertEqual((data / "nightly.part").read_text(), "mine")
+
+    @unittest.skipUnless(os.geteuid() == 0, "only root can create another user's files")
+    def test_another_users_files_stop_neither_writes_nor_a_compaction(self):
+        data, server = self.data(self.node), self.cluster.servers[self.node]
+        (data / "backups").mkdir()
+        (data / "secret").touch(0o600)
+        for name in ("backups", "secret"):
+            os.chown(data / name, 65534, 65534)
+        # Without its capabilities, root is subject to permissions.
+        server.command = ["setpriv", "--bounding-set=-all", "--inh-caps=-all", *server.command]
+        self.restart(self.node)
+        self.kv("backend", "compact", self.node)
+        self.values = {"backups": b"key", "secret": b"key"}
+        for key in self.values:
+            self.kv("put", key, "key")
+        self.restart(self.node)
+        self.check()
+        self.assertEqual(
+            [(data / name).stat().st_uid for name in ("backups%moved-1", ".kv-foreign/1/secret")], [65534] * 2
+        )
 
     def test_the_advised_command_settles_edited_keys_on_a_single_node(self):
         edited = ["edited", "long" * 100]

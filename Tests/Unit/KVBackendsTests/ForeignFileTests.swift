@@ -1,9 +1,9 @@
 import Foundation
-import KVFileBackend
 import KVProtocols
 import KVTestSupport
 import Testing
 
+@testable import KVFileBackend
 @testable import KVStorage
 
 /// A node's storage on the file backend, with a user's files among the keys.
@@ -68,6 +68,12 @@ import Testing
         try #require(rename("\(place.path)/.saving", "\(place.path)/\(name)") == 0)
     }
 
+    /// Makes the file a copy of another key's record, as `cp -a` does.
+    private func addHeader(to name: String, content: String) throws {
+        let header = RecordHeader(record(try Key("original"), Array(content.utf8)))
+        try OpenDirectory(opening: place.path).openFile(name)?.setHeader(header)
+    }
+
     private func requireIntact() throws {
         try #require(storage.inconsistentPartitions == [])
         let expected = records.keys.sorted().map { ScanPage.Entry(key: $0, record: records[$0]) }
@@ -103,6 +109,7 @@ import Testing
                 records = [:]
             case 8..<12 where !FileManager.default.fileExists(atPath: "\(place.path)/\(name)"):
                 try save(saved.insert("mine \(step)").memberAfterInsert, as: name)
+                if step.isMultiple(of: 2) { try addHeader(to: name, content: "mine \(step)") }
             case 8..<14: try flush()
             default: try restart()
             }

@@ -255,12 +255,16 @@ extension StorageConversion.Place {
             try backend.close()
             throw error
         }
-        let check = Result { () throws(StorageError) in
+        let absentKeys = Result { () throws(StorageError) -> [Key] in
             if !storage.inconsistentPartitions.isEmpty { try rejectDoubtfulFiles(of: backend) }
+            var keys: [Key] = []
+            for key in storage.disownedKeys where try storage.version(key.partition(of: partitions), key) == nil {
+                keys.append(key)
+            }
+            return keys
         }
         try storage.stop()
-        try check.get()
-        return storage.disownedKeys
+        return try absentKeys.get()
     }
 
     private func rejectDoubtfulFiles(of backend: any StorageBackend) throws(StorageError) {

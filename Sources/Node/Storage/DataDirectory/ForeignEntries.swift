@@ -44,7 +44,7 @@ package struct ForeignEntries {
         if case .named(let backendNames) = files { needed.formUnion(backendNames) }
         // A backend with a file per key moves an entry away when it needs the name, but some entries must not move.
         let conflicts = names.filter {
-            needed.contains($0) || files.isOnePerKey && !$0.hasPrefix(".") && Self.isCertainlyForeign($0, in: path)
+            needed.contains($0) || files.isOnePerKey && !$0.hasPrefix(".") && Self.mustStay($0, in: path)
         }
         guard !conflicts.isEmpty else { return }
         let listed = conflicts.prefix(3).map { "'\($0)'" }.joined(separator: ", ")
@@ -61,12 +61,20 @@ package struct ForeignEntries {
         return lstat("\(path)/\(name)", &status) == 0 && status.st_mode & S_IFMT == S_IFREG
     }
 
-    /// Whether the entry is a mount point, a data directory, or a directory that this user cannot write.
+    /// Whether the entry `mustStay`, or is a directory that this user cannot write.
     private static func isCertainlyForeign(_ name: String, in path: String) -> Bool {
+        var status = stat()
+        let entry = "\(path)/\(name)"
+        return mustStay(name, in: path)
+            || lstat(entry, &status) == 0 && status.st_mode & S_IFMT == S_IFDIR && access(entry, W_OK) != 0
+    }
+
+    /// Whether the entry is a mount point or a data directory.
+    private static func mustStay(_ name: String, in path: String) -> Bool {
         var (parent, status) = (stat(), stat())
         let entry = "\(path)/\(name)"
         guard stat(path, &parent) == 0, lstat(entry, &status) == 0 else { return false }
         if status.st_dev != parent.st_dev { return true }
-        return status.st_mode & S_IFMT == S_IFDIR && (access(entry, W_OK) != 0 || access("\(entry)/.kv", F_OK) == 0)
+        return status.st_mode & S_IFMT == S_IFDIR && access("\(entry)/.kv", F_OK) == 0
     }
 }

@@ -251,7 +251,8 @@ final class StorageView {
         return corruptKeys
     }
 
-    /// Computes the digest of the records that the partition has. With `values`, verifies them too.
+    /// Computes the digest of the records that the partition has. With `values`, verifies them too, up to the
+    /// first unreadable block, which the scrub reports.
     func scanDigest(
         of partition: PartitionID, values: Bool
     ) throws(StorageError) -> (digest: PartitionDigest, corruptKeys: [Key]) {
@@ -259,7 +260,13 @@ final class StorageView {
         var corruptKeys: [Key] = []
         var request = ScanRequest(partition: partition, limit: BackendRequestLimits.scanRecords, values: values)
         while true {
-            let page = try scan(request)
+            let page: ScanPage
+            do throws(StorageError) {
+                page = try scan(request)
+            } catch  where error.code == .io && request.values {
+                request.values = false
+                continue
+            }
             for entry in page.entries {
                 // A corrupt record is added with the oldest possible version. The digest then differs from those of all
                 // other members, and a leader that compares the digests repairs the record.

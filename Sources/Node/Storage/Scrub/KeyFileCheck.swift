@@ -10,7 +10,7 @@ struct KeyFileCheck {
     /// For each partition, what the journal's replay has subtracted from the expected digest for unreadable files that
     /// it replaced. A user's file was never part of the digest.
     private var replacedSums: [Int: UInt64] = [:]
-    /// The keys whose files are proven not to be records.
+    /// The keys whose files were disowned. The journal may have records for some.
     private(set) var disownedKeys: [Key] = []
 
     init?(_ view: StorageView) {
@@ -19,8 +19,22 @@ struct KeyFileCheck {
         self.view = view
     }
 
-    mutating func recordReplacement(ofUnreadable key: Key, in partition: Int) {
-        replacedSums[partition, default: 0] &+= sum(ofUnreadable: [key])
+    /// Call before a replayed entry replaces the key at this version. An unreadable file is disowned without a proof,
+    /// because the journal has the key's newer state, and the flush must not overwrite it.
+    mutating func willReplace(_ key: Key, _ version: Version, in partition: PartitionID) throws(StorageError) {
+        do throws(StorageError) {
+            _ = try view.read(partition, key)
+        } catch  where error.code == .damaged || error.code == .io {
+            disown([key])
+            replacedSums[Int(partition.rawValue), default: 0] &+= PartitionDigest.hash(
+                key, version, seed: view.digestSeed)
+        }
+    }
+
+    /// Like `willReplace`, for all keys of the partition.
+    mutating func willWipe(_ partition: PartitionID) throws(StorageError) {
+        disown(try view.scanDigest(of: partition, values: true).corruptKeys)
+        forgetReplacements(in: Int(partition.rawValue))
     }
 
     /// Call when the expected digest becomes independent of the entries that were replayed so far.
@@ -48,12 +62,16 @@ struct KeyFileCheck {
             else {
                 continue
             }
-            files.disown(keys)
-            disownedKeys += keys
+            disown(keys)
             try view.recomputeDigest(of: id)
             return true
         }
         return false
+    }
+
+    private mutating func disown(_ keys: [Key]) {
+        files.disown(keys)
+        disownedKeys += keys
     }
 
     private func sum(ofUnreadable keys: [Key]) -> UInt64 {
