@@ -58,14 +58,14 @@ final class FileDirectories: Sendable {
 
     // MARK: Users' files
 
-    /// Removes a file, unless it may be a user's.
+    /// Removes a file. One that may be a user's is renamed instead, so that it is not indexed again.
     func removeIfOwn(_ name: String, in directory: OpenDirectory) throws(StorageError) {
-        if directory === values, try values.hasHeader(name) == false { return }
+        if directory === values, try values.hasHeader(name) == false { return try renameInPlace(name) }
         try directory.remove(name)
     }
 
-    /// - Parameter verifying: also keeps the files that fail their checksum. Unless the digest has confirmed the index,
-    ///   they may be a user's copies of records.
+    /// - Parameter verifying: leaves the files that fail verification in place. Unless the digest has confirmed the
+    ///   index, they may be a user's copies of records.
     func removeRecords(in index: KeyIndex, verifying: Bool) throws(StorageError) {
         for key in index.page(after: nil, prefix: [], limit: .max).keys {
             guard let location = index.location(of: key) else { continue }
@@ -90,7 +90,8 @@ final class FileDirectories: Sendable {
         try syncDirectories([target, values])
     }
 
-    /// Another user's directory cannot change its parent, but can get a name that no key has.
+    /// Gives an entry a name that no key has. That needs no new directory on a full disk, and works for another user's
+    /// directory, which cannot change its parent.
     private func renameInPlace(_ name: String) throws(StorageError) {
         let shortName = String(String.UnicodeScalarView(name.unicodeScalars.prefix(50)))
         var number: Int = 1
