@@ -53,7 +53,7 @@ struct CompareBackends: AsyncParsableCommand {
             valueName: "snapshot"), completion: .file())
     var from: String?
 
-    @Option(help: "The number of keys, up to 5000000. Defaults to 50000, or as many as fit in 128 MiB.")
+    @Option(help: "The number of keys, up to 5000000. Defaults to 20000, or as many as fit in 128 MiB.")
     var keys: Int?
 
     @Option(
@@ -65,7 +65,7 @@ struct CompareBackends: AsyncParsableCommand {
 
     @Option(
         help: .duration(
-            "How long reads are timed per backend and round. Its cluster is measured for ten times as long, up to 60s. "
+            "How long reads are timed per backend and round. Its cluster is measured for 15 times as long, up to 60s. "
                 + "Defaults to 300ms."))
     var duration: DurationArgument<Seconds>?
 

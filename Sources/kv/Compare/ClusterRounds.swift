@@ -50,7 +50,7 @@ struct ClusterRounds {
                 progress.show(cluster.name, fraction: completedRounds / Double(plan.rounds + 1))
                 let (rate, advanced) = try await cluster.takeTurn { [current = workloads[index]] in
                     var workload = current
-                    return (try await workload.runRound(on: cluster.endpoints), workload)
+                    return (try await workload.runRound(on: cluster.endpoints, isWarmUp: round == 0), workload)
                 }
                 workloads[index] = advanced
                 if round > 0 { rates[index].append(rate) }

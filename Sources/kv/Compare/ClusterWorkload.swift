@@ -54,10 +54,10 @@ struct ClusterWorkload: Sendable {
     }
 
     /// Sends the mix for one round, and returns the successful operations per second.
-    mutating func runRound(on endpoints: [LoadEndpoint]) async throws -> Double {
+    mutating func runRound(on endpoints: [LoadEndpoint], isWarmUp: Bool) async throws -> Double {
         load.endpoints = endpoints
         load.seed += 1
-        let (tally, elapsed) = try await LoadRun.sendMix(load, seconds: seconds)
+        let (tally, elapsed) = try await LoadRun.sendMix(load, seconds: isWarmUp ? seconds / 3 : seconds)
         if let (name, count) = tally.failures.first(where: { !Self.overloadFailures.contains($0.key) }) {
             throw CommandFailure(.error, "\(counted(count, "request")) failed with: \(name)")
         }

@@ -1,7 +1,7 @@
 """Checks the predictions of `kv backend compare` against independent three-node clusters.
 
-Each case is one share of reads and one value size. Unlike those of the report, these clusters have a separate
-controller, are new in each round, and run without a pause. The order of the backends alternates between rounds.
+Each case is one share of reads and one value size. Unlike those of the report, these clusters are new in each
+round, and run without a pause. The order of the backends alternates between rounds.
 Exits with status 1 if a ratio to the first backend is off by more than 25%, or if the recommended backend is more than
 10% slower than the best. Use a release build and an otherwise idle machine.
 """

@@ -17,7 +17,10 @@ package struct ComparePlan: Codable, Sendable {
     package init() {}
 
     /// How long each backend's cluster is under load in each round.
-    package var clusterSeconds: Double { min(10 * readSeconds, 60) }
+    ///
+    /// A node flushes every five seconds under load, and after each pause. The default is just below that interval:
+    /// shorter turns would flush more often than a real cluster, and overstate the differences between backends.
+    package var clusterSeconds: Double { min(15 * readSeconds, 60) }
 
     /// - Throws: `.invalid`, naming the option that is outside its limits.
     package func validate() throws(StorageError) {
