@@ -258,8 +258,8 @@ let testSuites: [Target] = [
         "KVServerTests",
         [
             "KVServer", "KVBackends", "KVClient", "KVConfiguration", "KVController", "KVProtocols", "KVStorage",
-            "KVRedisCommands", "KVRedisExecutor", "KVRedisLua", "KVRedisServer", "KVReplication", .logging, .nioCore,
-            .nioHTTP1, .nioPosix,
+            "KVRedisCommands", "KVRedisExecutor", "KVRedisLua", "KVRedisServer", "KVReplication", "KVPluginBackend",
+            .logging, .nioCore, .nioHTTP1, .nioPosix,
         ]),
     tests(
         "KVStoreTests",

@@ -60,7 +60,7 @@ public enum RocksDBPlugin {
                 context.options[BackendFactory.libraryOption] = .string(try library(in: directories).name)
                 return try PluginBackend(context)
             }
-        ).withFiles(.named(["rocksdb"]))
+        ).withFiles(.named(["rocksdb"], foreignChildren: RocksDBFiles.foreignNames))
     }
 
     private static func library(in directories: [String]) throws(StorageError) -> PluginLibrary {

@@ -1,7 +1,9 @@
 /// The files and subdirectories of a data directory that belong to a backend, in addition to those whose names start
 /// with `.backend`. Maintenance operations leave all others in place.
 package enum BackendFiles: Sendable {
-    case named(Set<String>)
+    /// `foreignChildren` selects a user's files among the names in one of these entries, which is a directory. Without
+    /// it, everything inside them is the backend's.
+    case named(Set<String>, foreignChildren: (@Sendable (_ names: [String], _ directory: String) -> [String])? = nil)
     /// The backend can need any name without a leading dot. See `KeyFiles`.
     case onePerKey(any KeyFileRecognizer)
     /// The names are not declared, so only the backend's `destroy` can remove its files.
@@ -16,7 +18,7 @@ package enum BackendFiles: Sendable {
     /// Whether an entry of the directory is proven to be one of these files.
     package func includes(_ name: String, in directory: String) throws(StorageError) -> Bool {
         switch self {
-        case .named(let names): names.contains(name)
+        case .named(let names, _): names.contains(name)
         case .onePerKey(let recognizer): try recognizer.isRecord(name, in: directory)
         case .unknown: false
         }

@@ -1,10 +1,11 @@
 import Foundation
+import KVPluginBackend
 import KVProtocols
-import KVStorage
 import Logging
 import Testing
 
 @testable import KVServer
+@testable import KVStorage
 
 /// Its records and scans are corrupt, and its writes crash.
 private final class CorruptBackend: StorageBackend {
@@ -81,6 +82,37 @@ private func monitored(in path: String) throws -> MonitoredBackend {
         }
         #expect(kept.sorted() == ["4", "5", "6"])
         #expect(try DataDirectory.storedBackendType(of: other) == "file")
+    }
+
+    @Test(arguments: ["monday.kvs", "20270102.log", "1.sst", nil])
+    func `only the files of RocksDB are deleted from its directory`(foreign: String?) throws {
+        let path = directory(UUID().uuidString)
+        defer { try? FileManager.default.removeItem(atPath: path) }
+        let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
+        let files = RocksDBPlugin.factory().files
+        let kept = foreign.map { [$0] } ?? []
+        func fill() throws -> DataDirectory {
+            let data = try DataDirectory(path: path, backendType: "rocksdb")
+            try FileManager.default.createDirectory(atPath: "\(path)/rocksdb", withIntermediateDirectories: false)
+            for name in ["CURRENT", "MANIFEST-000005", "000012.log", "1000013.sst", "kv-reserve"] + kept {
+                try Data("some content".utf8).write(to: URL(filePath: "\(path)/rocksdb/\(name)"))
+            }
+            return data
+        }
+        for _ in 1...5 {
+            try fill().release()
+            try DataQuarantine(path: path, logger: logger, backendFiles: { files }).moveData(reason: "test")
+        }
+        #expect(try CorruptionMarker(dataDirectory: path).quarantinedDirectories().count == (foreign == nil ? 3 : 5))
+
+        let data = try fill()
+        defer { data.release() }
+        try data.switchLocation(toBackend: "lmdb")
+        try data.removeLeftovers { _ in
+            DataDirectory.Leftover(files: files) { () throws(StorageError) in throw StorageError(.damaged, "test") }
+        }
+        #expect(!FileManager.default.fileExists(atPath: "\(path)/rocksdb"))
+        #expect((try? FileManager.default.contentsOfDirectory(atPath: "\(path)/rocksdb-other-files-1")) ?? [] == kept)
     }
 
     @Test func `a corrupt copy with a file of unknown origin is never deleted`() throws {

@@ -97,9 +97,25 @@ extension DataDirectory {
                     which holds the data
                     """, cause: error.description, path: path)
             }
-            for name in try disk.entryNames(in: path) where try leftover.files.includes(name, in: path) {
+            try removeFiles(leftover.files)
+        }
+    }
+
+    private func removeFiles(_ files: BackendFiles) throws(StorageError) {
+        let kept = Set(try ForeignEntries(in: path, backendFiles: files, disk).nestedPaths)
+        let names: [String] = try disk.entryNames(in: path)
+        for name in names where try files.includes(name, in: path) {
+            guard kept.contains(where: { $0.hasPrefix("\(name)/") }) else {
                 try removeTree("\(path)/\(name)")
+                continue
             }
+            for child in try disk.entryNames(in: "\(path)/\(name)") where !kept.contains("\(name)/\(child)") {
+                try removeTree("\(path)/\(name)/\(child)")
+            }
+            // The next copy may need the directory's name.
+            var number = 1
+            while names.contains("\(name)-other-files-\(number)") { number += 1 }
+            try disk.rename("\(path)/\(name)", to: "\(path)/\(name)-other-files-\(number)")
         }
     }
 

@@ -5,6 +5,8 @@ import KVProtocols
 /// another node's directory. Maintenance never moves or deletes them.
 package struct ForeignEntries {
     package let names: [String]
+    /// The relative paths of foreign entries inside the backend's own subdirectories, with which they can move.
+    package let nestedPaths: [String]
     private let path: String
 
     /// - Parameter files: the files of the directory's backend.
@@ -22,6 +24,14 @@ package struct ForeignEntries {
             if !files.isUnknown || Self.isCertainlyForeign(name, in: path) { names.append(name) }
         }
         self.names = names.sorted()
+        var nestedPaths: [String] = []
+        if case .named(let directories, let foreignChildren?) = files {
+            for name in directories.intersection(candidates) where !Self.isFile(name, in: path) {
+                let directory: String = "\(path)/\(name)"
+                nestedPaths += foreignChildren(try disk.entryNames(in: directory), directory).map { "\(name)/\($0)" }
+            }
+        }
+        self.nestedPaths = nestedPaths.sorted()
     }
 
     /// Returns the entries that stay in place when the data is moved aside. If a copy has dropped all attributes, keys
@@ -41,7 +51,7 @@ package struct ForeignEntries {
     /// - Throws: `.foreign`, with the names of the conflicting entries.
     package func requireNoNameConflicts(for files: BackendFiles, created: [String] = []) throws(StorageError) {
         var needed = Set(created)
-        if case .named(let backendNames) = files { needed.formUnion(backendNames) }
+        if case .named(let backendNames, _) = files { needed.formUnion(backendNames) }
         // A backend with a file per key moves an entry away when it needs the name, but some entries must not move.
         let conflicts = names.filter {
             needed.contains($0) || files.isOnePerKey && !$0.hasPrefix(".") && Self.mustStay($0, in: path)

@@ -39,7 +39,8 @@ def foreign_files(case):
 
     def are_named():
         status = case.kv("status")
-        return all(path.name in status for path in files)
+        names = sorted(f"'{path.relative_to(case.data(NODE))}'" for path in files)
+        return ": " + ", ".join(names[:5]) + (f" and {len(names) - 5} more." if names[5:] else ".") in status
 
     check()
     # A node does not know which files are a plugin's.
