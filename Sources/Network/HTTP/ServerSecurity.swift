@@ -64,7 +64,7 @@ public struct ServerSecurity: Sendable {
 
     private func grant(_ field: String?, _ access: AccessControl, _ channel: any Channel) async throws -> Grant {
         do {
-            return try access.grant(authorization: field)
+            return try access.grant(authorization: field, client: channel.remoteAddress?.ipAddress)
         } catch .missing {
             let names = try await channel.eventLoop.submit { channel.certifiedNames() }.get()
             guard names.isEmpty else { return .process(names) }

@@ -37,6 +37,7 @@ public final class AccessControl: Sendable {
         /// The number of failures since startup, and how many of them have been logged.
         var totalFailures: UInt64 = 0
         var loggedFailures: UInt64 = 0
+        var revokedTokenLog = RevokedTokenLog()
     }
 
     private let path: String
@@ -107,7 +108,11 @@ public final class AccessControl: Sendable {
         sources.locked { sources in
             change(&sources)
             let tokens = AccessControl.tokensByName(sources.entries)
-            state.locked { $0.tokens = tokens }
+            let revoked = Set(sources.revokedFingerprints)
+            state.locked {
+                $0.tokens = tokens
+                $0.revokedTokenLog.revokedFingerprints = revoked
+            }
         }
     }
 
@@ -129,9 +134,18 @@ public final class AccessControl: Sendable {
     /// Returns the permissions of the sender of this `Authorization` field. Costs one lock and one hash. The comparison
     /// takes constant time, so timing does not reveal where a token differs from the valid token.
     public func grant(authorization field: String?) throws(AuthenticationError) -> Grant {
+        try grant(authorization: field, client: nil)
+    }
+
+    /// - Parameter client: the sender's IP address, which is logged if the token is revoked.
+    package func grant(authorization field: String?, client: @autoclosure () -> String?) throws(AuthenticationError)
+        -> Grant
+    {
         guard let token = field.flatMap({ AccessToken.extract($0) }), !token.isEmpty else { throw .missing }
-        guard let grant = grant(of: token) else { throw countFailure() }
-        return grant
+        if let grant = grant(of: token) { return grant }
+        let (hash, address): (String, String) = (SHA256.hexDigest(Array(token)), client() ?? "unknown")
+        state.locked { $0.revokedTokenLog.record(token, hash: hash, client: address) }
+        throw countFailure()
     }
 
     /// Whether this `Authorization` field still yields the grant `earlier`. Long-lived streams use this to detect
@@ -147,7 +161,7 @@ public final class AccessControl: Sendable {
     }
 
     private func grant(of token: ArraySlice<UInt8>) -> Grant? {
-        let name = String(decoding: token.prefix { $0 != UInt8(ascii: ".") }, as: UTF8.self)
+        let name = AccessToken.name(in: token)
         guard let candidates = state.locked({ $0.tokens[name] }) else { return nil }
         let digest = AccessToken.hash(token)
         return candidates.first { AccessControl.areEqual(digest, $0.digest) }?.grant
@@ -188,6 +202,9 @@ public final class AccessControl: Sendable {
         guard count > 0 else { return }
         lastLoggedAt = .now
         logger.warning("rejected requests with invalid tokens", metadata: ["requests": "\(count)"])
+        for fields in state.locked({ $0.revokedTokenLog.takeReport() }) {
+            logger.warning("rejected a revoked token", metadata: fields)
+        }
     }
 
     /// Watches the token file until cancelled, and applies changes within about a second. If the file is unreadable,

@@ -45,6 +45,10 @@ public struct AccessToken: Sendable {
         return decoded[(colon + 1)...]
     }
 
+    static func name(in token: ArraySlice<UInt8>) -> String {
+        String(decoding: token.prefix { $0 != UInt8(ascii: ".") }, as: UTF8.self)
+    }
+
     /// The hash by which servers recognize a token. A plain hash is sufficient, because a token has 256 random bits and
     /// cannot be guessed.
     static func hash(_ token: ArraySlice<UInt8>) -> [UInt8] { SHA256.digest(Array(token)) }

@@ -20,26 +20,37 @@ struct OpenSSL {
 
     let directory: String
 
-    /// Writes `STEM.key` and `STEM.crt`. Existing files are overwritten in place, so they keep their permissions.
+    /// Writes `STEM.key` and `STEM.crt`. Existing files change only after the new pair has been issued and checked.
     /// - Parameter isSelfSigned: if `false`, the first CA in `ca.crt` signs the certificate, with `ca.key`.
     func issue(_ spec: CertificateSpec, as stem: String, isSelfSigned: Bool) throws(SecurityError) {
         let scratch = ".openssl-\(UInt64.random(in: .min ... .max))"
         let files = SecurityDirectory(path: "\(directory)/\(scratch)")
         try files.create()
-        // The scratch directory holds nothing secret, so a failure to remove it is harmless.
+        // Only the owner can open the scratch directory, so a failure to remove it is harmless.
         defer { try? FileManager.default.removeItem(atPath: files.path) }
         try files.write("", to: "index")
         try files.write(Self.configuration(for: spec, in: scratch), to: "config")
         let (common, request) = (["-config", "\(scratch)/config"], "\(scratch)/request")
-        try runChecked(["req", "-new"] + common + Self.newKeyArguments + ["-keyout", "\(stem).key", "-out", request])
-        let signer =
-            isSelfSigned ? ["-selfsign", "-keyfile", "\(stem).key"] : ["-cert", "ca.crt", "-keyfile", "ca.key"]
+        let (key, certificate) = ("\(scratch)/new.key", "\(scratch)/new.crt")
+        try runChecked(["req", "-new"] + common + Self.newKeyArguments + ["-keyout", key, "-out", request])
+        if !isSelfSigned { try SecurityDirectory(path: directory).requireUsableCAKey() }
+        let signer = isSelfSigned ? ["-selfsign", "-keyfile", key] : ["-cert", "ca.crt", "-keyfile", "ca.key"]
         // Sign with `openssl ca`, because before OpenSSL 3.4 no other subcommand can set the start date.
         let dates = [
             "-startdate", Self.date(spec.validity.lowerBound), "-enddate", Self.date(spec.validity.upperBound),
         ]
         try runChecked(
-            ["ca", "-batch", "-notext"] + common + signer + dates + ["-in", request, "-out", "\(stem).crt"])
+            ["ca", "-batch", "-notext"] + common + signer + dates + ["-in", request, "-out", certificate])
+        if isSelfSigned {
+            // A CA certificate cannot serve TLS, and signing it has already proven its key.
+            _ = try ClusterCertificates.loadCertificates("\(directory)/\(certificate)")
+        } else if try !files.keyFitsCertificate(of: "new") {
+            throw SecurityError(path: directory, "openssl issued an unusable certificate; check the free disk space")
+        }
+        try SecretFile.overwrite([
+            ("\(directory)/\(stem).key", try files.read("new.key"), 0o600),
+            ("\(directory)/\(stem).crt", try files.read("new.crt"), 0o644),
+        ])
     }
 
     private static func date(_ seconds: Int) -> String {

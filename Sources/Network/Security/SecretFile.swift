@@ -16,6 +16,33 @@ enum SecretFile {
         }
     }
 
+    /// Writes small files in place, so that links and containers' mounts of them see the new content. No file changes
+    /// unless all can be opened. None is truncated first, so each keeps its block on a full disk. Durable on return.
+    /// - Parameter files: files in one directory. `mode` applies to one that does not exist yet.
+    static func overwrite(_ files: [(path: String, text: String, mode: mode_t)]) throws(SecurityError) {
+        func failure(_ path: String) -> SecurityError {
+            SecurityError(path: path, "cannot be written: \(String(cString: strerror(errno)))")
+        }
+        var descriptors: [Int32] = []
+        defer { for descriptor in descriptors { close(descriptor) } }
+        for file in files {
+            let descriptor: Int32 = open(file.path, O_WRONLY | O_CREAT | O_CLOEXEC, file.mode)
+            guard descriptor >= 0 else { throw failure(file.path) }
+            descriptors.append(descriptor)
+        }
+        for (file, descriptor) in zip(files, descriptors) {
+            guard Terminal.writeAll(Array(file.text.utf8), to: descriptor),
+                ftruncate(descriptor, off_t(file.text.utf8.count)) == 0
+            else { throw failure(file.path) }
+        }
+        // Sync only now, so that an interruption while waiting for the disk cannot leave a mixed pair.
+        for (file, descriptor) in zip(files, descriptors) where fsync(descriptor) != 0 { throw failure(file.path) }
+        guard let directory = files.first.map({ parentDirectory(of: $0.path) }) else { return }
+        do { try SystemDisk(followsDirectoryLinks: true).syncDirectory(directory) } catch {
+            throw SecurityError(path: directory, error.message)
+        }
+    }
+
     static func restrictToOwner(_ path: String) throws(SecurityError) {
         guard chmod(path, 0o600) == 0 else {
             throw SecurityError(path: path, "cannot set its mode to 0600; run the command as the file's owner")

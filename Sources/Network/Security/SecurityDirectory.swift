@@ -45,6 +45,12 @@ public struct SecurityDirectory: Sendable {
 
     /// Creates the directory, accessible only to its owner.
     public func create() throws(SecurityError) {
+        // `FileManager` sets the mode in a second step, and a node rejects what an interruption would leave.
+        if mkdir(path, 0o700) == 0 { return }
+        if errno == ENOENT, case let parent = parentDirectory(of: path), parent != path {
+            try SecurityDirectory(path: parent).create()
+            if mkdir(path, 0o700) == 0 { return }
+        }
         do {
             try FileManager.default.createDirectory(
                 atPath: path, withIntermediateDirectories: true, attributes: [.posixPermissions: 0o700])
@@ -64,8 +70,14 @@ public struct SecurityDirectory: Sendable {
     }
 
     /// Creates the cluster's CA, unless it exists.
+    /// - Throws: if only its key exists, which is never replaced here.
     public func makeAuthority(cluster: String) throws(SecurityError) {
         guard !has("ca.crt") else { return }
+        guard !has("ca.key") else {
+            throw SecurityError(
+                path: "\(path)/ca.crt",
+                "is missing; copy it back from a node or a client. To create another CA instead, move ca.key away")
+        }
         try makeAuthority(cluster: cluster, file: "ca")
     }
 
@@ -100,7 +112,8 @@ public struct SecurityDirectory: Sendable {
     /// CAs of a bundle by subject.
     private func makeAuthority(cluster: String, file: String) throws(SecurityError) {
         let spec = OpenSSL.CertificateSpec(
-            subject: ["CN = kv cluster \(cluster)", "OU = \(UInt32.random(in: .min ... .max))"],
+            // X.509 limits a common name to 64 characters.
+            subject: ["CN = " + "kv cluster \(cluster)".prefix(64), "OU = \(UInt32.random(in: .min ... .max))"],
             extensions: [
                 "basicConstraints = critical, CA:TRUE, pathlen:0", "keyUsage = critical, keyCertSign, cRLSign",
             ],
@@ -109,12 +122,16 @@ public struct SecurityDirectory: Sendable {
         try SecretFile.restrictToOwner("\(path)/\(file).key")
     }
 
-    /// Creates a certificate for `member`, unless it has one that is valid for longer than `renewalWindow`.
+    /// Creates a certificate for `member`, unless it has one that fits its key, and is valid for longer than
+    /// `renewalWindow`.
     /// - Parameter renewing: whether to replace a certificate that is not yet due for renewal.
     /// - Returns: whether a certificate was created.
     public func makeCertificate(_ member: Member, renewing: Bool = false) throws(SecurityError) -> Bool {
         let (certificate, key) = ("\(member.name).crt", "\(member.name).key")
-        if !renewing, has(certificate), has(key), try isValidBeyondRenewalWindow(certificate) { return false }
+        if !renewing, has(certificate), has(key), try isValidBeyondRenewalWindow(certificate) {
+            // The key may belong to the user of its process, in which case it cannot be checked.
+            guard access("\(path)/\(key)", R_OK) == 0, try !keyFitsCertificate(of: member.name) else { return false }
+        }
         guard has("ca.key") else {
             throw SecurityError(
                 path: "\(path)/ca.key", "is missing; restore this CA key, which is required to sign new certificates")
@@ -128,11 +145,26 @@ public struct SecurityDirectory: Sendable {
                 "subjectAltName = URI:"
                     + ([ClusterCertificates.identityURI(member.name)] + names).joined(separator: ", "),
             ], validity: validity(days: Self.certificateLifetimeDays, replacing: certificate))
-        // Restrict only a new key file. An existing file keeps its permissions, which its server may rely on.
-        let isNewKey = !has(key)
         try openssl.issue(spec, as: member.name, isSelfSigned: false)
-        if isNewKey { try SecretFile.restrictToOwner("\(path)/\(key)") }
         return true
+    }
+
+    /// Whether `STEM.key` is the unencrypted private key of the first certificate in `STEM.crt`.
+    func keyFitsCertificate(of stem: String) throws(SecurityError) -> Bool {
+        let certificate: NIOSSLCertificate = try ClusterCertificates.loadCertificates("\(path)/\(stem).crt")[0]
+        let bytes = Array(try read("\(stem).key").utf8)
+        guard !bytes.isEmpty, let key = try? NIOSSLPrivateKey(bytes: bytes, format: .pem) else { return false }
+        let configuration: TLSConfiguration = .makeServerConfiguration(
+            certificateChain: [.certificate(certificate)], privateKey: .privateKey(key))
+        return (try? NIOSSLContext(configuration: configuration)) != nil
+    }
+
+    /// openssl would ask for a passphrase, but runs in the background, where it cannot read one.
+    func requireUsableCAKey() throws(SecurityError) {
+        guard try read("ca.key").contains("ENCRYPTED") else { return }
+        throw SecurityError(
+            path: "\(path)/ca.key",
+            "has a passphrase; replace it with the output of `openssl pkey -in ca.key` while you issue certificates")
     }
 
     /// The validity period of a new certificate, in seconds since 1970.

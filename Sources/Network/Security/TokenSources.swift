@@ -23,6 +23,8 @@ struct TokenSources {
     /// The tokens that the process accepts.
     var entries: [TokenFile.Entry] { unrevokedEntries.filter { !suspendedFingerprints.contains($0.token.fingerprint) } }
 
+    var revokedFingerprints: [String] { replica?.ledger.revoked ?? file.revoked }
+
     var hasSuspensions: Bool { !suspendedFingerprints.isEmpty }
 
     private var unrevokedEntries: [TokenFile.Entry] {

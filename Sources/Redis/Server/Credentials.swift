@@ -36,7 +36,7 @@ struct Credentials {
     /// Authenticates the connection, or throws the error reply.
     /// - Parameter arguments: the token, optionally after a user name. The user name is ignored, because a token
     ///   contains its own name.
-    mutating func authenticate(_ arguments: ArraySlice<Bytes>) throws {
+    mutating func authenticate(_ arguments: ArraySlice<Bytes>, from address: String) throws {
         guard arguments.count <= 2, let token = arguments.last else { throw CommandError.syntax }
         guard let access else {
             // As in Redis, the default user accepts any password when none is required.
@@ -48,7 +48,8 @@ struct Credentials {
         let headerValue = "Bearer " + token.text
         let newGrant: Grant
         do {
-            newGrant = try access.grant(authorization: headerValue)
+            newGrant = try access.grant(
+                authorization: headerValue, client: address.lastIndex(of: ":").map { String(address[..<$0]) })
         } catch {
             let reason =
                 error == .tooManyFailures

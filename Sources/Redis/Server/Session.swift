@@ -199,7 +199,7 @@ final class Session {
         case "watch": return request(.watch(try transaction.validateNewWatchKeys(arguments[1...], in: database)))
         case "unwatch": transaction = TransactionState()
         case "select": database = try arguments[1].databaseNumber()
-        case "auth": try credentials.authenticate(arguments[1...])
+        case "auth": try credentials.authenticate(arguments[1...], from: address)
         case "hello": return reply(try hello(arguments))
         case "quit": hasQuit = true
         case "reset": return reset()
@@ -274,7 +274,7 @@ final class Session {
         while let option = rest.popFirst() {
             switch option.keyword {
             case "auth" where rest.count >= 2:
-                try credentials.authenticate(rest.prefix(2))
+                try credentials.authenticate(rest.prefix(2), from: address)
                 rest.removeFirst(2)
             case "setname" where !rest.isEmpty: name = try ClientLabels.validated(rest.removeFirst(), "Client names")
             default: throw CommandError("Syntax error in HELLO option '\(option.excerpt)'")

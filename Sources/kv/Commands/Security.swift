@@ -19,7 +19,8 @@ struct Security: AsyncParsableCommand {
             distributes the change.
             """,
         subcommands: [
-            Initialize.self, AddToken.self, RemoveToken.self, ListTokens.self, SaveTokens.self, RestoreTokens.self,
+            Initialize.self, AddToken.self, RotateToken.self, RemoveToken.self, ListTokens.self, SaveTokens.self,
+            RestoreTokens.self,
             ReplaceAuthority.self,
         ])
 
@@ -61,6 +62,10 @@ struct Security: AsyncParsableCommand {
                 let file = "\(directory.path)/\(process.name).crt"
                 if try directory.makeCertificate(process, renewing: renew) {
                     Output.note("created \(file)")
+                    guard directory.has("\(process.name).hosts"), cluster.node(named: process.name) == nil else {
+                        continue
+                    }
+                    Output.note("  for the addresses in \(process.name).hosts; edit that file if the node has moved")
                 } else if case let missing = try directory.missingHosts(of: process), !missing.isEmpty {
                     // Do not replace the certificate, because it may come from another issuer or list host names that
                     // the operator still needs.
@@ -70,6 +75,12 @@ struct Security: AsyncParsableCommand {
                 }
             }
             if !directory.has("tokens.json") {
+                if directory.has("admin.token") {
+                    // A running cluster may accept no other token.
+                    let number: Int = (1...).first { !directory.has("admin.token.old-\($0)") } ?? 0
+                    try directory.write(directory.read("admin.token"), to: "admin.token.old-\(number)")
+                    Output.note("tokens.json is missing; kept the previous token in admin.token.old-\(number)")
+                }
                 let token = AccessToken(name: "admin")
                 try directory.write(token.text + "\n", to: "admin.token")
                 try TokenFile([.init(token, name: "admin", rights: .admin, prefix: nil)]).write(to: directory.tokens)
@@ -90,7 +101,7 @@ struct Security: AsyncParsableCommand {
     struct AddToken: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "add", abstract: "Create a token and print it. It cannot be shown again.",
-            discussion: "Replaces any existing token with the same name.")
+            discussion: "Replaces any existing token with the same name. To keep its scope, use `kv security rotate`.")
 
         @OptionGroup var options: TokenOptions
         @Argument(help: "The token's name: \(AccessToken.nameRequirements).") var name: String
@@ -122,7 +133,15 @@ struct Security: AsyncParsableCommand {
         }
 
         func run() async throws {
-            try await options.store().add(name, rights: rights, prefix: prefix)
+            let store: any TokenStore = try options.store()
+            let replaced: [TokensDocument.Token] = try await store.tokens(named: name)
+            try await store.add(name, rights: rights, prefix: prefix)
+            let scope: String = TokensDocument.Token.scope(rights: rights.rawValue, prefix: prefix ?? "")
+            for old in Set(replaced.map(\.scope)).sorted() where old != scope {
+                Output.note(
+                    "warning: the scope of \(name) has changed from \(old) to \(scope). If that is a mistake, add it "
+                        + "again with --permissions and --prefix. `kv security rotate` keeps a token's scope")
+            }
         }
     }
 

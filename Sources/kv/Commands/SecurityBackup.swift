@@ -52,7 +52,7 @@ extension Security {
             let problem: String
             do {
                 let backup = try JSONDecoder().decode(
-                    TokenLedger.self, from: Data(contentsOf: URL(fileURLWithPath: file)))
+                    TokenLedger.self, from: Data(contentsOfFile: file, limit: 8 * TokenLedger.maximumEncodedBytes))
                 guard let backupProblem = backup.backupProblem else { return backup }
                 problem = backupProblem
             } catch is DecodingError {

@@ -9,6 +9,8 @@ import KVSecurity
 /// The tokens that `kv security` manages, either through the admin API or in a local file.
 protocol TokenStore {
     func list() async throws -> [TokensDocument.Token]
+    /// The tokens that `add` would revoke.
+    func tokens(named name: String) async throws -> [TokensDocument.Token]
     /// Creates a token and prints it.
     func add(_ name: String, rights: Grant.Rights, prefix: String?) async throws
     /// Revokes the tokens with this name.
@@ -51,6 +53,17 @@ struct ClusterTokens: TokenStore {
         try await changeTokens(.post, name, [("rights", rights.rawValue), ("prefix", prefix)])
     }
 
+    func tokens(named name: String) async throws -> [TokensDocument.Token] {
+        try await waitUntilTokensAreCollected().filter { $0.name == name }
+    }
+
+    /// Like `add`, but the other tokens with this name stay valid.
+    func addAlongside(_ name: String, rights: Grant.Rights, prefix: String?) async throws {
+        let token = AccessToken(name: name)
+        _ = try await restore(TokenFile([.init(token, name: name, rights: rights, prefix: prefix)]).ledger)
+        Output.line(token.text)
+    }
+
     func revoke(_ name: String, id: String?) async throws { try await changeTokens(.delete, name, [("id", id)]) }
 
     func fetchBackup() async throws -> TokenLedger {
@@ -80,8 +93,9 @@ struct ClusterTokens: TokenStore {
 
     /// Waits until the controller can list the tokens. In a new cluster, the controller first has to collect them from
     /// a few heartbeats.
-    private func waitUntilTokensAreCollected() async throws {
-        _ = try await Retry(for: .milliseconds(target.timeoutMilliseconds)).run(
+    @discardableResult
+    private func waitUntilTokensAreCollected() async throws -> [TokensDocument.Token] {
+        try await Retry(for: .milliseconds(target.timeoutMilliseconds)).run(
             timeoutMessage: { $0 }, { try await list() })
     }
 
@@ -182,6 +196,8 @@ private struct LocalTokens: TokenStore {
             .init(name: $0.name, rights: $0.rights, prefix: $0.prefix, id: $0.fingerprint)
         }
     }
+
+    func tokens(named name: String) throws -> [TokensDocument.Token] { try list().filter { $0.name == name } }
 
     func add(_ name: String, rights: Grant.Rights, prefix: String?) async throws {
         var file = try TokenFile(path: path)

@@ -82,7 +82,8 @@ struct RedisImportOptions: ParsableArguments {
                     + "(redis://USER:@HOST keeps the user name)")
         }
         do {
-            url.password = try String(contentsOfFile: path, encoding: .utf8).trimming(where: \.isNewline)
+            url.password = try String(decoding: Data(contentsOfFile: path, limit: 64 << 10), as: UTF8.self).trimming(
+                where: \.isNewline)
         } catch {
             throw CommandFailure(.error, "cannot read \(path): \(error.reason)")
         }

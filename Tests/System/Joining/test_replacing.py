@@ -1,0 +1,92 @@
+"""A replaced token or certificate keeps what the old one had."""
+
+import json
+import re
+import shlex
+import ssl
+import subprocess
+
+from case import Case
+from harness import processes
+from harness.http import request
+
+
+class ReplacingTests(Case):
+    def shell(self, line):
+        done = subprocess.run(
+            ["bash", "-c", f'kv() {{ "$0" "$@"; }}; {line}', self.cluster.executable],
+            env=processes.inherited() | self.environment,
+            cwd=self.folder,
+            capture_output=True,
+            text=True,
+        )
+        self.assertEqual(done.returncode, 0, done.stderr)
+        return done.stdout.strip(), done.stderr
+
+    def scope(self, token):
+        self.await_token(token, valid=True)
+        grant = json.loads(
+            request(self.cluster.http["worker1"], "GET", "/whoami", {"Authorization": f"Bearer {token}"})[2]
+        )
+        return grant["rights"], grant["prefix"]
+
+    def test_tokens(self):
+        self.start(nodes=1, secure=True)
+        self.kv("security", "rotate", "billing", fails="there is no token")
+        first, note = self.shell("kv security add billing --permissions write --prefix bill/")
+        self.assertNotIn("scope", note)
+        second, note = self.shell("kv security rotate billing --overlap")
+        self.assertEqual([self.scope(first), self.scope(second)], [("write", "bill/")] * 2)
+        self.kv(*shlex.split(re.search("kv (security remove .*)", note)[1]))
+        for _ in range(50):
+            self.assertEqual(self.status(first, "worker1"), 401)
+        self.status("mistyped-secret", "worker1")
+        log = self.folder / "worker1.log"
+        self.until(
+            lambda: re.search(r"rejected a revoked token.*127\.0\.0\.1.*billing", log.read_text()), "the log line"
+        )
+        self.assertLessEqual(log.read_text().count("revoked token"), log.read_text().count("with invalid tokens"))
+        self.assertNotRegex(log.read_text(), f"mistyped-secret|{first}")
+
+        self.assertEqual(self.scope(second), ("write", "bill/"))
+        self.assertEqual(self.scope(self.kv("security", "rotate", "billing")), ("write", "bill/"))
+        self.await_token(second, valid=False)
+        self.assertEqual(
+            self.scope(self.kv("security", "rotate", "billing", "--config", "cluster.json")), ("write", "bill/")
+        )
+        token, note = self.shell("kv security add billing")
+        self.assertEqual(self.scope(token), ("read", ""))
+        self.assertRegex(note, "from write permission for the prefix .bill/. to read permission for all keys")
+        self.assertIn("2 valid tokens", self.shell("kv security save t && kv security restore <(cat t)")[1])
+
+    def test_certificates(self):
+        self.start(nodes=1, secure=True).kill()
+        renew = "security", "init", "--renew", "--config", "cluster.json"
+
+        def files():
+            return {path.name: path.read_bytes() for path in self.security.iterdir() if path.name != "ca.key"}
+
+        before = files()
+        self.shell("cp security/ca.key good.key; mv security/ca.crt moved.crt")
+        self.kv(*renew, fails="copy it back")
+        self.shell("cmp security/ca.key good.key && mv moved.crt security/ca.crt")
+        self.shell("cp security/worker1.key security/ca.key")
+        self.kv(*renew, fails="openssl ca failed")
+        self.shell("openssl pkey -in good.key -aes256 -passout pass:secret -out security/ca.key")
+        self.kv(*renew, fails="has a passphrase")
+        self.assertEqual(files(), before)
+
+        self.shell("cd security; openssl pkey -in ca.key -passin pass:secret >plain; mv plain ca.key")
+        self.shell("cp security/controller.key security/worker1.key")
+        self.assertIn("worker1.crt", self.shell("kv security init --config cluster.json")[1])
+        ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER).load_cert_chain(
+            self.security / "worker1.crt", self.security / "worker1.key"
+        )
+        self.assertEqual(files()["controller.crt"], before["controller.crt"])
+        self.shell("rm security/tokens.json; kv security init --config cluster.json")
+        self.assertEqual(files()["admin.token.old-1"], before["admin.token"])
+
+        configuration = json.loads((self.folder / "cluster.json").read_text())
+        configuration["cluster"] |= {"name": "n" * 63, "security_folder": "long"}
+        (self.folder / "long.json").write_text(json.dumps(configuration))
+        self.assertIn("is ready", self.shell("kv security init --config long.json")[1])
