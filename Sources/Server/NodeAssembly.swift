@@ -212,6 +212,9 @@ package struct NodeAssembly: Service {
             directory: storage.directory.path, arguments: arguments,
             isJoined: try Enrollment.read(in: storage.directory.path) != nil,
             mayCreateCluster: cluster.allowBootstrap && cluster.isFounder(configuration))
+        if cluster.securityDirectory?.hasPrefix("/") == false {
+            settings.launch?.workingDirectory = DataDirectory.canonicalPath(of: ".")
+        }
         settings.currentBackend = { [changer = storage.changer] in
             let current = changer.current
             return BackendLabel(type: current.type, name: current.name)

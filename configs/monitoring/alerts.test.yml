@@ -38,6 +38,18 @@ tests:
         exp_samples:
           - {labels: '{alertname="KVWritesUnavailable", job="kv", severity="critical"}', value: 1}
 
+  - name: a split raises an alert until it is dismissed
+    interval: 1m
+    input_series:
+      - *active
+      - {series: 'kv_cluster_split{job="kv", instance="c:8000"}', values: 0 1x5 0x5}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 3m
+        exp_samples:
+          - {labels: '{alertname="KVClusterSplit", job="kv", severity="critical"}', value: 1}
+      - {expr: *firing, eval_time: 8m, exp_samples: []}
+
   - name: a restart raises nothing, but two nodes in one zone do
     interval: 1m
     input_series:

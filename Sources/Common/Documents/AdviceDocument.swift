@@ -25,6 +25,15 @@ package struct AdviceDocument: Codable, Hashable, Sendable {
         package static let isNotMember: Precondition = "is_not_member"
         /// The cluster has split into two diverged branches, and the operator chooses to keep the other branch.
         package static let keepOtherContinuation: Precondition = "keep_other"
+        /// The cluster has split, and the operator chooses to keep the branch that responds instead of that of the
+        /// nodes.
+        package static let keepThisContinuation: Precondition = "keep_this"
+        /// The node is running, and its storage has not recovered.
+        package static let storageIsBroken: Precondition = "storage_is_broken"
+        /// The operator has not tried to save a snapshot since the nodes failed.
+        package static let lacksSnapshot: Precondition = "lacks_snapshot"
+        /// All other nodes have new addresses since the node last reached them.
+        package static let addressesChanged: Precondition = "addresses_changed"
         /// The nodes are stopped, and the operator accepts the recovery plan.
         package static let areStopped: Precondition = "are_stopped"
         /// The nodes were restored from copies, or dropped by an earlier recovery.

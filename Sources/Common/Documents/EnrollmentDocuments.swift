@@ -1,5 +1,21 @@
 /// `GET /join` and `POST /join`: the settings that a new node needs before it opens its storage.
 package struct JoinDocument: Codable, Hashable, Sendable {
+    /// The settings of a node that is being replaced. They omit the backend's options, which can be secret.
+    package struct ReplacedNode: Codable, Hashable, Sendable {
+        package var backend: String?
+        package var weight: Int?
+        package var zone: String
+        /// The arguments of its `kv node`, which include the listeners that are not the defaults.
+        package var arguments: [String]
+
+        package init(backend: String?, weight: Int?, zone: String, arguments: [String]) {
+            self.backend = backend
+            self.weight = weight
+            self.zone = zone
+            self.arguments = arguments
+        }
+    }
+
     package var name: String
     /// The cluster ID, in decimal.
     package var clusterID: String
@@ -14,6 +30,8 @@ package struct JoinDocument: Codable, Hashable, Sendable {
     package var invitation: String?
     /// When the invitation expires, in ISO 8601. Present with `invitation`.
     package var expires: String?
+    /// The node whose name the new node takes over, if any.
+    package var replaces: ReplacedNode?
 
     package init(name: String, clusterID: String, partitions: Int, template: String) {
         self.name = name
@@ -23,7 +41,7 @@ package struct JoinDocument: Codable, Hashable, Sendable {
     }
 
     private enum CodingKeys: String, CodingKey {
-        case name, partitions, template, controllers, addresses, invitation, expires
+        case name, partitions, template, controllers, addresses, invitation, expires, replaces
         case clusterID = "cluster_id"
     }
 }

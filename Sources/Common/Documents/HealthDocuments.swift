@@ -74,6 +74,8 @@ package struct HealthDocument: Codable, Hashable, Sendable {
     package var redundancy: RedundancyDocument?
     /// The disk space shortage that blocks moves; absent if there is enough space.
     package var waitingForSpace: ShortageDocument?
+    /// The partitions that a recovery has lost, until they are restored. Since 0.6.0.
+    package var lost: LossDocument?
 
     package init(
         verdict: Verdict, reasons: [String], notes: [String], cluster: String, mapEpoch: UInt64, nodes: Nodes,
@@ -94,7 +96,7 @@ package struct HealthDocument: Codable, Hashable, Sendable {
 
     private enum CodingKeys: String, CodingKey {
         case status, verdict, reasons, notes, cluster, nodes, partitions, alarm, storable, conditions, active
-        case policy, unavailable, redundancy, advice
+        case policy, unavailable, redundancy, advice, lost
         case waitingForSpace = "waiting_for_space"
         case controllerNodes = "controller_nodes"
         case controllerMoving = "controller_moving"
@@ -104,6 +106,18 @@ package struct HealthDocument: Codable, Hashable, Sendable {
         case clusterID = "cluster_id"
         case mapEpoch = "map_epoch"
         case recoveryNeeded = "recovery_needed"
+    }
+}
+
+/// The partitions that had no complete replica left in a recovery.
+package struct LossDocument: Codable, Hashable, Sendable {
+    package let partitions: [Int]
+    /// The time of the last such recovery, in milliseconds since 1970.
+    package let at: Int
+
+    package init(partitions: [Int], at: Int) {
+        self.partitions = partitions
+        self.at = at
     }
 }
 

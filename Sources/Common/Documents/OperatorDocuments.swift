@@ -115,6 +115,10 @@ package struct RecoveryDocument: Codable, Hashable, Sendable {
         /// Set if the node is `silent`, but a process without data is running under the node's name. The operator need
         /// not stop that process.
         package var empty: Bool?
+        /// Set if the node counts as `silent` because its storage has failed, although it is running.
+        package var failed: Bool?
+        /// The `host:port` at which clients reach the node, according to the map.
+        package var address: String?
 
         package init(name: String, state: State, mapEpoch: UInt64? = nil, keys: UInt64? = nil) {
             self.name = name
@@ -124,7 +128,7 @@ package struct RecoveryDocument: Codable, Hashable, Sendable {
         }
 
         private enum CodingKeys: String, CodingKey {
-            case name, state, keys, empty
+            case name, state, keys, empty, failed, address
             case mapEpoch = "map_epoch"
         }
     }

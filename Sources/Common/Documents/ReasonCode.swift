@@ -14,6 +14,7 @@ package struct ReasonCode: OpenEnum {
     /// The response lacks the heartbeats of some running nodes.
     package static let partialView: ReasonCode = "partial_view"
     package static let leftBehind: ReasonCode = "left_behind"
+    package static let clusterSplit: ReasonCode = "cluster_split"
     package static let noQuorum: ReasonCode = "no_quorum"
     package static let requestsFailing: ReasonCode = "requests_failing"
     package static let massFailure: ReasonCode = "mass_failure"

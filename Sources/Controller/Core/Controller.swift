@@ -150,6 +150,9 @@ public actor Controller {
     @discardableResult
     public func acknowledgeAlarm() throws(ControllerError) -> [String] { try core.acknowledgeAlarm() }
 
+    /// Durably records that an operator keeps this side of a split cluster, and returns the other side's nodes.
+    package func dismissSplit() throws(ControllerError) -> [String] { try core.dismissSplit() }
+
     /// Sets the cluster's replication policy, overriding the configuration file. The partitions switch to it one by one
     /// while they continue to serve. The policy is durable on return.
     /// - Throws: `ControllerError`: `.conflict` if there are fewer nodes than replicas, or while an upgrade is

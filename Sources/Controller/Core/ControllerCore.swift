@@ -207,6 +207,11 @@ package final class ControllerCore {
     @discardableResult
     package func acknowledgeAlarm() throws(ControllerError) -> [String] { try massFailures.acknowledgeAlarm(view) }
 
+    package func dismissSplit() throws(ControllerError) -> [String] {
+        try SplitClusterReport(view: view, divergedNames: gatekeeper.foreignProcesses.divergedNames(view)).dismiss(
+            in: store)
+    }
+
     package func remove(_ name: String, afterStop: Bool = false) throws(ControllerError) {
         // A node that a recovery has dropped may be running a separate copy of the cluster. That copy learns about this
         // cluster by staying in contact with it, and removing the node would end that contact.

@@ -54,8 +54,9 @@ struct ClusterEndpoints {
 
     func acknowledgeAlarm(_ request: RequestContext) async throws -> Response {
         try request.requireMethod(.post)
-        _ = try QueryParameters(request.query, allowed: [])
-        return try JSON.response(AcknowledgedDocument(acknowledged: await service.acknowledgeAlarm()))
+        let isSplit: Bool = try QueryParameters(request.query, allowed: ["split"]).boolean("split") == true
+        let names: [String] = try await isSplit ? service.dismissSplit() : service.acknowledgeAlarm()
+        return try JSON.response(AcknowledgedDocument(acknowledged: names))
     }
 
     func finishUpgrade(_ request: RequestContext) async throws -> Response {

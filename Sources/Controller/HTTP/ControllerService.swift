@@ -78,6 +78,7 @@ package protocol ControllerService: Sendable {
     /// Acknowledges the mass failure alarm, which allows the replicas of the failed nodes to be rebuilt. Returns the
     /// names of those nodes.
     func acknowledgeAlarm() async throws -> [String]
+    func dismissSplit() async throws -> [String]
     func policy() async throws -> PolicyDocument
     func plan(for policy: ReplicationPolicy) async throws -> PolicyPlanDocument
     func setPolicy(_ policy: ReplicationPolicy) async throws

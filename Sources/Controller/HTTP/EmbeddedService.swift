@@ -217,6 +217,7 @@ package struct EmbeddedService: ControllerService {
         try await requireActiveController().transferLeadership(from: name)
     }
     package func acknowledgeAlarm() async throws -> [String] { try await requireActiveController().acknowledgeAlarm() }
+    package func dismissSplit() async throws -> [String] { try await requireActiveController().dismissSplit() }
     package func setPolicy(_ policy: ReplicationPolicy) async throws {
         try await requireActiveController().setPolicy(policy)
     }

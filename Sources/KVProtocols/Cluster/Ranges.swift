@@ -49,7 +49,9 @@ extension Heartbeat {
         try RangeError.require("map_epoch or pending_fence", counters: mapEpoch, pendingFence)
         try RangeError.require("level", level.map(Limit.levels.contains) ?? true)
         try RangeError.require("weight", weight.map((1...10_000).contains) ?? true)
-        let texts: [String?] = [name, address, peerAddress, controlAddress, zone, backend, backendName, version]
+        let texts: [String?] = [
+            name, address, peerAddress, controlAddress, zone, backend, backendName, version, launch?.workingDirectory,
+        ]
         try RangeError.require("name, address or version", texts.allSatisfy { $0?.utf8.count ?? 0 <= Limit.textBytes })
         let lists: [[NodeID]?] = [unreachable, unstable, unnamed, dropped, system?.lagging] + leading.map(\.lagging)
         try RangeError.require("list of nodes", lists.allSatisfy { $0?.count ?? 0 <= Limit.nodeCount })

@@ -9,6 +9,12 @@ package struct NodeLaunch: Hashable, Sendable, Codable {
     package let isJoined: Bool
     /// Whether the node would create a cluster if it started with an empty directory.
     package let mayCreateCluster: Bool
+    /// The directory in which the node must be started, if `arguments` leave a path relative.
+    package var workingDirectory: String?
+    /// The backend's type and the weight, for a replacement of the node. The controller takes them from the heartbeat,
+    /// because a running node can change its backend.
+    package var backend: String?
+    package var weight: Int?
 
     package init(directory: String, arguments: [String]?, isJoined: Bool, mayCreateCluster: Bool) {
         self.directory = directory
@@ -18,7 +24,8 @@ package struct NodeLaunch: Hashable, Sendable, Codable {
     }
 
     private enum CodingKeys: String, CodingKey {
-        case directory, arguments
+        case directory, arguments, backend, weight
+        case workingDirectory = "working_directory"
         case isJoined = "joined"
         case mayCreateCluster = "may_create_cluster"
     }

@@ -35,7 +35,7 @@ package final class AuditedRequest {
     private static let recordedParameters = [
         "name", "node", "id", "rights", "ttl", "configured", "from", "accept_loss", "restored", "include", "exclude",
         "stopped", "replace", "mode", "keys", "bytes", "written", "present", "deleted", "skipped", "rejected", "all",
-        "partitions", "prefix",
+        "split", "partitions", "prefix",
     ]
 
     package let action: String
@@ -57,7 +57,7 @@ package final class AuditedRequest {
     private var prefix: String?
     /// Whether the request is a prefix delete with a cursor, and so may continue an earlier request. This is not proof,
     /// because any client can forge a cursor.
-    private var hasCursor: Bool = false
+    package var hasCursor: Bool = false
 
     /// Returns `nil` for a request that is not audited.
     package init?(_ method: HTTPRequest.Method, path: Substring, query: Substring?) {

@@ -324,7 +324,8 @@ def losses(controller, left, dead):
     left("POST", "/batch?timeout=100", 200, body={"operations": [{"op": "put", "key": "a", "value": "one"}]})
     left("POST", "/txn?timeout=100", 503, body={"then": [{"op": "put", "key": "a", "value": "one"}]})
     left("GET", "/replicas?key=a", 200)
-    controller("POST", "/alarm/acknowledge", 200)
+    controller("POST", "/alarm/acknowledge?split=true", 409, "conflict")
+    controller("POST", "/alarm/acknowledge?split=false", 200)
     controller("POST", "/recover", 409, "conflict")
     names = f"restored={left.name}&include={left.name}&exclude={dead}&stopped={dead}"
     plan = controller("GET", f"/recover?{names}", 200).content["plan"]

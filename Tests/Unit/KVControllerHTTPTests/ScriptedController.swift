@@ -144,6 +144,11 @@ final class ScriptedController: ControllerService {
         return script.withLock { $0.asked.count { $0 == "hand over \(name)" } == 1 }
     }
 
+    func dismissSplit() async throws -> [String] {
+        try ask("dismiss")
+        return ["worker3"]
+    }
+
     func acknowledgeAlarm() async throws -> [String] {
         try ask("acknowledge")
         return ["worker1", "worker2"]

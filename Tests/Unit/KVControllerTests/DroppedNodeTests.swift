@@ -38,11 +38,33 @@ import Testing
         let reply = try cluster.core.heartbeat(heartbeat)
         #expect(reply.verdict == .refused && reply.isDropped == true && reply.node == heartbeat.node)
         let health = cluster.core.health()
-        #expect(health.remarks.contains { $0.hasPrefix("The cluster has two continuations: worker2") })
-        #expect(health.advice?.contains { $0.when == .keepOtherContinuation && $0.nodes == ["worker2"] } == true)
+        #expect(health.reasons.first?.hasPrefix("The cluster has two continuations: worker2") == true)
+        #expect(health.verdict == .degraded && health.reasonCodes?.first == .clusterSplit)
+        let steps = try #require(health.advice)
+        #expect(steps.prefix(2).map(\.when) == [.keepThisContinuation, .keepOtherContinuation])
+        #expect(steps.prefix(2).allSatisfy { $0.nodes == ["worker2"] && $0.text.contains("worker1, worker4") })
+        #expect(!steps.contains { $0.when == .canReturnAsNew })
     }
 
-    @Test mutating func `a recovery run on a dropped node produces only a status note`() throws {
+    @Test func `a dismissal covers only the nodes that had split off`() throws {
+        func serve(_ index: Int) throws -> HeartbeatReply {
+            var heartbeat = cluster.heartbeat(index)
+            heartbeat.isServing = true
+            return try cluster.core.heartbeat(heartbeat)
+        }
+        #expect(throws: ControllerError.self) { try cluster.core.dismissSplit() }
+        _ = try serve(1)
+        #expect(try cluster.core.dismissSplit() == ["worker2"])
+        #expect(try serve(1).verdict == .refused, "a new identity would move its data aside")
+        let health = cluster.core.health()
+        #expect(health.reasonCodes?.contains(.clusterSplit) == false)
+        #expect(health.remarks.contains { $0.contains("two continuations") })
+        #expect(health.advice?.first?.when == .canReturnAsNew)
+        _ = try serve(2)
+        #expect(cluster.core.health().reasonCodes?.contains(.clusterSplit) == true)
+    }
+
+    @Test mutating func `a recovery run on a dropped node is reported as a split, and stops nothing`() throws {
         let members = try #require(cluster.core.clusterMap?.nodes.map(\.id))
         var heartbeat = cluster.heartbeat(1)
         (heartbeat.mapEpoch, heartbeat.dropped) = (90_000_000, members)
@@ -52,7 +74,7 @@ import Testing
         }
         let health = cluster.core.health()
         #expect(!health.needsRecovery && health.verdict != .failed)
-        #expect(health.remarks.contains { $0.contains("two continuations") })
+        #expect(health.reasonCodes?.contains(.clusterSplit) == true)
         try cluster.core.remove("worker3")
     }
 

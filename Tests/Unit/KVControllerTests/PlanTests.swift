@@ -21,12 +21,13 @@ import Testing
         let list = Wording.ranges(expected, separator: ",")
         #expect(restore?.commands.map(\.run) == ["kv snapshot restore --partitions \(list) FILE"])
         try cluster.run(5_000)
+        let time = try #require(cluster.core.health().lost?.at)
         let restores = [
             (expected, "mode=keep prefix=a"), (expected, "mode=keep partitions=\(expected[0])"),
             (Array(expected.dropFirst()), "mode=keep partitions=0-7"),
         ]
         for (lost, target) in restores {
-            #expect(cluster.core.health().advice?.contains(Advice.restoreSnapshotStep(lost)) == true)
+            #expect(cluster.core.health().advice?.contains(Advice.restoreSnapshotStep(lost, lostAt: time)) == true)
             let record = AuditRecord(
                 id: target, timeMs: 1, action: "snapshot.restore_end", target: target, token: nil, client: "", via: nil,
                 outcome: "ok")

@@ -47,7 +47,7 @@ package struct Advice {
             "To bring back \(name), repair its network if it \(runningPhrase). If it is stopped, "
             + (mayHelpCreateCluster ? "first mark its directory, so that it cannot create a cluster, and then " : "")
             + startInstruction
-            + (mayHelpCreateCluster ? Self.requiredReleaseNote(for: node) : "")
+            + (mayHelpCreateCluster ? Self.requiredReleaseNote(for: node) : "") + Self.directoryNote(for: node)
         return [
             AdviceDocument(
                 when: .canReturn, [name], text,
@@ -57,9 +57,41 @@ package struct Advice {
 
     /// The step for a node that was added with `kv node --join` and has lost its data directory.
     func reinviteStep(_ node: NodeInfo) -> AdviceDocument {
-        AdviceDocument(
-            when: .lostDirectory, [node.name], "If \(node.name) has lost its data directory, invite it again",
+        let plugin: String = node.launch?.backend == "plugin" ? ". Add its --plugin and any --option to kv node" : ""
+        return AdviceDocument(
+            when: .lostDirectory, [node.name], "If \(node.name) has lost its data directory, invite it again" + plugin,
             invitationCommands(node))
+    }
+
+    /// The step for a joined node that cannot find the embedded controller, because it knows only old addresses.
+    func renumberingSteps(_ node: NodeInfo) -> [AdviceDocument] {
+        guard view.joinedByInvitation(node), map.system != nil else { return [] }
+        let certificate: String =
+            view.settings.usesTLS
+            ? ". For a new address of its own, edit \(node.name).hosts in the security directory, and renew its certificate"
+            : ""
+        return [
+            AdviceDocument(
+                when: .addressesChanged, [node.name],
+                "If the other nodes have new addresses, stop \(node.name), and pass them to it" + certificate,
+                // The node's last arguments can have its old addresses.
+                [rejoinCommand(node), Self.command(["node", "--data-dir", node.launch?.directory ?? "DIR"], on: node)])
+        ]
+    }
+
+    static func repairStorageStep(_ name: String) -> AdviceDocument {
+        AdviceDocument(
+            when: .storageIsBroken, [name],
+            "If the storage of \(name) does not recover, stop the node, and repair or replace its disk. Keep any data that "
+                + "is left. kv status then shows how to bring it back")
+    }
+
+    /// A process can still read a directory that was deleted, so stopping it may discard the last copy of a write.
+    static func saveSnapshotStep(failedNodes names: [String]) -> AdviceDocument {
+        AdviceDocument(
+            when: .lacksSnapshot, names,
+            "Before you stop \(commaSeparated(names)), try to save a new snapshot, because running nodes may still read "
+                + "data that their disks have lost", [command(["snapshot", "save", "FILE"])])
     }
 
     /// The step for a node whose data directory, if it still has one, must never serve again.
@@ -67,6 +99,7 @@ package struct Advice {
         let text: String =
             "To bring back \(node.name) as a new member, stop it if it runs, and do not start it before these steps. "
             + "Its data is moved aside, not deleted" + Self.requiredReleaseNote(for: node)
+            + Self.directoryNote(for: node)
         // The commands name other nodes in `--url`, because the operator may have read this advice from the control
         // port of the node that this step stops.
         let urlOption: [String] = view.settings.mode == .separate ? [] : ["--url", controlURLs(excluding: node)]
@@ -112,10 +145,13 @@ package struct Advice {
     }
 
     private func controlURLs(excluding node: NodeInfo) -> String {
+        controlURLs(of: map.nodes.filter { $0.name != node.name })
+    }
+
+    private func controlURLs(of nodes: [NodeInfo]) -> String {
         guard view.settings.mode != .separate else { return Self.url(view.settings.firstControlAddress, view.settings) }
-        let others: [NodeInfo] = map.nodes.filter { $0.name != node.name }
         let ordered: [NodeInfo] =
-            others.filter { runningNodes.contains($0.id) } + others.filter { !runningNodes.contains($0.id) }
+            nodes.filter { runningNodes.contains($0.id) } + nodes.filter { !runningNodes.contains($0.id) }
         return ordered.compactMap(\.controlAddress).prefix(Self.maximumURLs).map { Self.url($0, view.settings) }
             .joined(separator: ",")
     }
@@ -137,10 +173,13 @@ package struct Advice {
 
     /// The step to restore a snapshot. The restore is limited to the lost partitions, because in other partitions it
     /// would bring back keys that were deleted after the snapshot.
-    static func restoreSnapshotStep(_ lostPartitions: [Int]) -> AdviceDocument {
-        AdviceDocument(
+    /// - Parameter wall: the time of the recovery, in milliseconds since 1970; `nil` if it has just run.
+    static func restoreSnapshotStep(_ lostPartitions: [Int], lostAt wall: Int? = nil) -> AdviceDocument {
+        let time: String =
+            wall.map { " from before \(ControllerClock.iso8601Text(ofWallMilliseconds: $0).prefix(19))Z" } ?? ""
+        return AdviceDocument(
             when: .hasBackup, [],
-            "If you have a snapshot, restore the partitions that the recovery has lost. That keeps newer values, but "
+            "If you have a snapshot\(time), restore the partitions that the recovery has lost. That keeps newer values, but "
                 + "brings back the keys that were deleted since the snapshot, even after the recovery",
             [command(["snapshot", "restore", "--partitions", Wording.ranges(lostPartitions, separator: ","), "FILE"])])
     }
@@ -153,35 +192,61 @@ package struct Advice {
         }
         return AdviceDocument(
             when: .hasDirectory, [witness.name],
-            "The cluster continues with \(witness.name). Start it if it is down, and follow the steps that it shows",
+            "To keep the side of \(witness.name), which the recovery chose, start that node if it is down, and follow the steps that it shows",
             commands)
     }
 
-    /// The step for a cluster that has split after a recovery into two continuations, which run independently of each
-    /// other. The operator keeps either the continuation that `map` describes or the one on the nodes in `names`.
-    func chooseContinuationStep(divergedNodes names: [String]) -> AdviceDocument {
-        AdviceDocument(
+    /// The step that reverses a recovery, on the nodes that it has dropped.
+    func keepDroppedSideStep(witnesses names: [String]) -> AdviceDocument {
+        let kept: [NodeInfo] = view.droppedNodes.map(\.info)
+        return AdviceDocument(
+            when: .keepThisContinuation, names,
+            "Choose a side. To keep the data of \(Self.commaSeparated(kept.map(\.name))), and give up the writes that only "
+                + "\(Self.commaSeparated(names)) accepted, stop every node of that other side, and plan a recovery",
+            [Self.command(["recover", "--url", controlURLs(of: kept)])])
+    }
+
+    /// The choice in a cluster that has split after a recovery into two continuations, which run independently of each
+    /// other. Each command has a URL, because the operator's own list can lead to either side.
+    func chooseSideSteps(other names: [String]) -> [AdviceDocument] {
+        let (ours, theirs): (String, String) = (Self.commaSeparated(map.nodes.map(\.name)), Self.commaSeparated(names))
+        let keepThis = AdviceDocument(
+            when: .keepThisContinuation, names,
+            "Choose a side. To keep the data of \(ours), and give up the writes that only \(theirs) accepted, dismiss the "
+                + "alarm, which changes no data yet",
+            [Self.command(["alarm", "dismiss", "--url", controlURLs(of: map.nodes)])])
+        let urls: String = controlURLs(of: names.compactMap(map.droppedNode))
+        let isEmbedded: Bool = map.system != nil
+        let keepOther = AdviceDocument(
             when: .keepOtherContinuation, names,
-            "To keep this continuation of the cluster, stop \(Self.commaSeparated(names)), and follow any steps above. To keep "
-                + "the other one instead, stop \(Self.commaSeparated(map.nodes.map(\.name))), and follow the steps that kv "
-                + "status shows at \(Self.commaSeparated(names))")
+            "To keep the data of \(theirs) instead, stop \(ours)"
+                + (isEmbedded
+                    ? ", and follow the steps that kv status then shows at \(theirs)"
+                    : " and the controller, move the controller's state aside, and follow the steps of kv status"),
+            isEmbedded
+                ? (urls.isEmpty ? [] : [Self.command(["status", "--url", urls])])
+                : Self.newControllerCommands(["--as-new"]))
+        return [keepThis, keepOther]
+    }
+
+    private static func newControllerCommands(_ options: [String] = []) -> [Command] {
+        [["rejoin", "controller", "--data-dir", "DIR"] + options, ["controller", "--config", "FILE"]].map {
+            Command(command($0).run, on: "controller")
+        }
     }
 
     // MARK: Without a cluster map
 
     /// The steps to show when no process responds to `kv status`.
     package static var stepsWhenNothingResponds: [AdviceDocument] {
-        let commands: [Command] = [
-            command(["rejoin", "controller", "--data-dir", "DIR"]), command(["controller", "--config", "FILE"]),
-        ]
-        return [
+        [
             AdviceDocument(
                 when: .existingCluster, [],
                 "If other nodes are running, set --url to one of their control ports. If the cluster is down, start "
                     + "only the processes that still have their data, and run kv status again"),
             AdviceDocument(
                 when: .lostDirectory, ["controller"], "If a separate controller has lost its data directory",
-                commands.map { Command($0.run, on: "controller") }),
+                newControllerCommands()),
         ]
     }
 
@@ -229,6 +294,10 @@ package struct Advice {
     /// before 0.5.0; otherwise empty. Those releases lack `kv rejoin`, and cannot join with a second invitation.
     private static func requiredReleaseNote(for node: NodeInfo) -> String {
         node.launch == nil ? ". These commands need kv 0.5.0 or later on its machine" : ""
+    }
+
+    private static func directoryNote(for node: NodeInfo) -> String {
+        node.launch?.workingDirectory.map { ". It runs in the directory \($0)" } ?? ""
     }
 
     private static func statusCommand(at address: String, _ settings: ControllerSettings) -> Command {

@@ -51,7 +51,9 @@ package struct PlanAdvice {
     func stepsBeforeRecovery() -> [AdviceDocument] {
         if let name = names(in: [.unverified]).first { return Self.stepsForUnverifiedNode(named: name, in: request) }
         guard plan.needed || !plan.incomplete.isEmpty else { return [] }
-        var steps: [AdviceDocument] = []
+        let failed: [String] = plan.nodes.filter { $0.failed == true }.map(\.name)
+        var steps: [AdviceDocument] =
+            failed.isEmpty || plan.incomplete.isEmpty ? [] : [Advice.saveSnapshotStep(failedNodes: failed)]
         if plan.assumption != nil {
             var requestWithRestoredNodes: RecoveryRequest = request
             requestWithRestoredNodes.restored = names(in: [.responded, .restoredFromCopy])
@@ -76,7 +78,7 @@ package struct PlanAdvice {
         return kept.flatMap(advice.restartSteps) + dropped.map(advice.replaceStep) + (restoreStep.map { [$0] } ?? [])
     }
 
-    var restoreStep: AdviceDocument? { plan.lost.map(Advice.restoreSnapshotStep) }
+    var restoreStep: AdviceDocument? { plan.lost.map { Advice.restoreSnapshotStep($0) } }
 
     /// The steps for a node that claims to have data, but cannot be verified as a member.
     static func stepsForUnverifiedNode(named name: String, in request: RecoveryRequest) -> [AdviceDocument] {

@@ -9,14 +9,12 @@ struct StatusAdvice {
     private static let maximumNodes = 8
 
     let view: ClusterView
-    let wallMilliseconds: Int
+    let loss: LossDocument?
     let reasons: [Reason]
     let admission: Admission
     /// The nodes whose simultaneous failure has paused re-replication.
     let alarmedNodes: [String]
-    /// The nodes that have run separately from this controller since a recovery, so that the cluster has split in two.
-    /// See `ForeignProcesses.divergedNames`.
-    let divergedNodes: [String]
+    let split: SplitClusterReport
 
     func steps() -> [AdviceDocument] {
         guard let map = view.clusterMap else { return stepsWithoutMap() }
@@ -28,11 +26,14 @@ struct StatusAdvice {
         // Steps based on an outdated map would name the wrong nodes, so only recommend planning a recovery. The output
         // of `kv recover` then names the nodes that the recovery needs.
         if isControllerStateOutdated { return [Advice.planRecoveryStep(without: [])] }
-        var steps: [AdviceDocument] = down.prefix(Self.maximumNodes).flatMap { stepsToBringBack($0, advice) }
-        // Only a controller can admit a new member.
-        if hasController { steps += dropped.map(advice.replaceStep) }
-        if !divergedNodes.isEmpty { steps.append(advice.chooseContinuationStep(divergedNodes: divergedNodes)) }
-        if reasons.contains(where: { [.noQuorum, .noController, .recoveryNeeded].contains($0.code) }) {
+        let isOutage: Bool = reasons.contains { [.noQuorum, .noController, .recoveryNeeded].contains($0.code) }
+        var steps: [AdviceDocument] = split.awaitsChoice ? advice.chooseSideSteps(other: split.divergedNames) : []
+        let failed: [String] = down.filter(runsWithFailedStorage).map(\.name)
+        if isOutage, !failed.isEmpty { steps.append(Advice.saveSnapshotStep(failedNodes: failed)) }
+        steps += down.prefix(Self.maximumNodes).flatMap { stepsToBringBack($0, advice) }
+        // Only a controller can admit a new member. The step moves the node's data aside, so it awaits the choice.
+        if hasController, !split.awaitsChoice { steps += dropped.map(advice.replaceStep) }
+        if isOutage {
             // Recommend a recovery only if nodes are missing. Nodes that are running, but have failing disks or network
             // links, need those fixed instead.
             let lacksControllerReplicas: Bool = StandbyReport(view)?.hasEnoughRunningReplicas == false
@@ -41,12 +42,11 @@ struct StatusAdvice {
         }
         guard hasController else { return steps }
         if !alarmedNodes.isEmpty { steps.append(Advice.acknowledgeAlarmStep(alarmedNodes)) }
-        let lost: [Int] = RestoreReport.unrestoredPartitions(view.state.lost, wall: wallMilliseconds)
-        if !lost.isEmpty { steps.append(Advice.restoreSnapshotStep(lost)) }
+        if let loss { steps.append(Advice.restoreSnapshotStep(loss.partitions, lostAt: loss.at)) }
         let removable: [NodeRecord] = down.prefix(Self.maximumNodes).filter {
             Dispensability.objection(to: .drain, $0, view) == nil
         }
-        let removableDropped: [String] = dropped.map(\.name).filter { !divergedNodes.contains($0) }
+        let removableDropped: [String] = dropped.map(\.name).filter { !split.divergedNames.contains($0) }
         return steps + (removable.map(\.name) + removableDropped).map(Advice.removeStep)
     }
 
@@ -62,17 +62,24 @@ struct StatusAdvice {
         map.partitions.contains { $0.everyone.contains { map.node($0) == nil || !view.detector.isLive($0) } }
     }
 
+    private func runsWithFailedStorage(_ node: NodeRecord) -> Bool {
+        guard let status = view.detector.status(of: node.id) else { return false }
+        return status.isFailing && view.now - status.lastHeartbeatAt < view.settings.failAfterMilliseconds
+    }
+
     private func stepsToBringBack(_ node: NodeRecord, _ advice: Advice) -> [AdviceDocument] {
         if admission.supersededNodes.contains(node.name), admission.rejections[node.name] != nil {
             return [advice.replaceStep(node.info)]
         }
-        // Recommend nothing for a node that counts as down although it sends heartbeats. Its problem is reported
+        if runsWithFailedStorage(node) { return [Advice.repairStorageStep(node.name)] }
+        // Recommend nothing for another node that counts as down although it sends heartbeats. Its problem is reported
         // separately, and a restart would not fix it.
         guard !admission.rejections.wasRejected(node.name, after: view.now - view.settings.failAfterMilliseconds),
-            view.detector.status(of: node.id)?.isFailing != true, view.blockedEventLoopCondition(of: node.id) == nil
+            view.blockedEventLoopCondition(of: node.id) == nil
         else { return [] }
         let mayReplace: Bool = hasController && Invitations.obstacle(toReplacing: node, view) == nil
         return advice.restartSteps(node.info) + (mayReplace ? [advice.reinviteStep(node.info)] : [])
+            + advice.renumberingSteps(node.info)
     }
 
     /// The steps for members that have learned that a recovery dropped them. The witnesses are the nodes that reported
@@ -80,7 +87,9 @@ struct StatusAdvice {
     private func stepsForDroppedMembers(_ advice: Advice) -> [AdviceDocument] {
         let ids: Set<NodeID> = Set(view.droppedNodes.compactMap { view.heartbeats[$0.id]?.leftBehind?.witness })
         let witnesses: [NodeInfo] = advice.map.nodes.filter { ids.contains($0.id) }
-        return witnesses.map(advice.followWitnessStep) + [Advice.planRecoveryStep(without: witnesses.map(\.name))]
+        let names: [String] = witnesses.map(\.name)
+        let choice: [AdviceDocument] = names.isEmpty ? [] : [advice.keepDroppedSideStep(witnesses: names)]
+        return choice + witnesses.map(advice.followWitnessStep) + [Advice.planRecoveryStep(without: names)]
     }
 
     private func stepsWithoutMap() -> [AdviceDocument] {

@@ -326,8 +326,10 @@ package final class EmbeddedCore {
     private func requireCompleteView(for plan: RecoveryDocument) throws(ControllerError) {
         let status: SystemStatus = system.status
         let connectedNames: [String] = status.connectedPeers.compactMap { status.map?.node($0)?.name }
-        let unresponsiveNames: [String] = plan.nodes.filter { $0.state == .silent && connectedNames.contains($0.name) }
-            .map(\.name)
+        let unresponsiveNames: [String] = plan.nodes.filter {
+            $0.state == .silent && $0.failed != true && connectedNames.contains($0.name)
+        }
+        .map(\.name)
         guard !unresponsiveNames.isEmpty else { return }
         throw ControllerError(
             .conflict,

@@ -88,6 +88,11 @@ struct Invitations {
             [$0.address, $0.peerAddress, $0.controlAddress].compactMap { $0 }
         }
         document.controllers = map.controllerAddresses
+        document.replaces = (map.node(named: name) ?? map.droppedNode(named: name)).map {
+            JoinDocument.ReplacedNode(
+                backend: $0.launch?.backend, weight: $0.launch?.weight, zone: $0.zone,
+                arguments: $0.launch?.arguments ?? [])
+        }
         return document
     }
 

@@ -85,7 +85,7 @@ struct NodeRegistry {
         new.controlAddress = heartbeat.controlAddress
         new.zone = heartbeat.zone
         new.weight = heartbeat.weight
-        new.launch = heartbeat.launch
+        new.launch = NodeRecord.launch(of: heartbeat)
         if new.info != old.info, !store.isReadOnly {
             try store.commit { [new] state, map in
                 state.nodes[index] = new

@@ -180,10 +180,13 @@ struct Recovery {
         var draft = try RecoveryDrafter(view: view, isRecoveryNeeded: !reasons(view, admission).isEmpty).draft(
             round, vetting, random: &random)
         let emptyNodeNames: [String] = senderNames(ofCluster: 0, view)
-        for (index, node) in draft.document.nodes.enumerated()
-        where node.state == .silent && emptyNodeNames.contains(node.name) {
-            draft.document.nodes[index].empty = true
+        for (index, node) in draft.document.nodes.enumerated() {
+            draft.document.nodes[index].address = vetting.map?.node(named: node.name)?.address
+            guard node.state == .silent else { continue }
+            if emptyNodeNames.contains(node.name) { draft.document.nodes[index].empty = true }
+            if round.failedNodes.contains(node.name) { draft.document.nodes[index].failed = true }
         }
+        try requireNoFullNodeIsDropped(by: draft, round, view)
         let advice = PlanAdvice(draft.document, round.request)
         if round.request.isDryRun {
             currentRound = nil
@@ -206,6 +209,21 @@ struct Recovery {
         draft.document.advice = advice.stepsAfterRecovery(
             Advice(view: view, map: draft.map, runningNodes: vetting.trustedResponses.values.map(\.heartbeat.node)))
         return .ready(draft)
+    }
+
+    /// A node with a full disk may be unable to persist the fence, and then does not respond. Its data is intact.
+    private func requireNoFullNodeIsDropped(by draft: RecoveryDraft, _ round: RecoveryRound, _ view: ClusterView)
+        throws(ControllerError)
+    {
+        let names: [String] = senders(of: round.cluster, view).map(\.heartbeat).filter { heartbeat in
+            heartbeat.isFull == true && heartbeat.health.ok && !round.request.excluded.contains(heartbeat.name)
+                && draft.formerNodes.contains { $0.id == heartbeat.node }
+        }.map(\.name)
+        guard !names.isEmpty else { return }
+        throw ControllerError(
+            .conflict,
+            "Cannot recover: the data of \(Wording.list(names)) is intact, but on a disk that is full or read-only. Free "
+                + "some space or repair the disk, then retry. To give up that data, stop the node.")
     }
 
     /// Whether the nodes have been instructed to reject older maps. A failed recovery does not undo the fence.
@@ -272,6 +290,10 @@ struct Recovery {
                     + "with this release, one at a time, then retry.")
         }
         for name in request.restored + request.included where round.responses[name] == nil {
+            guard !round.failedNodes.contains(name) else {
+                throw ControllerError(
+                    .conflict, "The storage of \(name) has failed. Repair it, or name the node with --exclude instead.")
+            }
             throw ControllerError(
                 .unknownNode, "No node named \(name) responded. Check the name and that the node is running.")
         }
@@ -280,6 +302,11 @@ struct Recovery {
         }
         guard !responses.isEmpty else {
             try vetting.requireDecisions(request)
+            guard round.failedNodes.isEmpty else {
+                throw ControllerError(
+                    .conflict,
+                    "Cannot recover: no member with working storage responded. \(Advice.statusHint).")
+            }
             guard round.responses.isEmpty else {
                 throw ControllerError(
                     .conflict, "Cannot recover: every node that responded is excluded. Start a member with its data.")

@@ -20,12 +20,19 @@ struct RecoveryRound {
     let fenceEpoch: UInt64
     let startedAt: Int
     private(set) var responses: [String: Response] = [:]
+    /// The nodes whose storage has failed. They can neither persist the fence nor supply their data, so they count as
+    /// if they had not responded.
+    private(set) var failedNodes: Set<String> = []
 
     /// Records the node's response if the heartbeat carries one. Returns a reply that requests the node's state if the
     /// node has not responded yet, and otherwise `nil`.
     mutating func stateRequest(to heartbeat: Heartbeat, as standing: Standing, _ view: ClusterView) -> HeartbeatReply? {
         guard heartbeat.cluster == cluster, heartbeat.level != nil else { return nil }
-        if let holdings = heartbeat.holdings, holdings.fence >= fenceEpoch {
+        if !heartbeat.health.ok {
+            failedNodes.insert(heartbeat.name)
+            responses[heartbeat.name] = nil
+        } else if let holdings = heartbeat.holdings, holdings.fence >= fenceEpoch {
+            failedNodes.remove(heartbeat.name)
             let record = cluster == view.state.cluster ? view.state.node(named: heartbeat.name) : nil
             let isOlder = record.map { record in
                 record.id == heartbeat.node && record.incarnation == heartbeat.incarnation
@@ -59,8 +66,9 @@ struct RecoveryRound {
             $0.epoch < $1.epoch
         }
         let expected = view.settings.nodes + senderNames + (newest?.nodes.map(\.name) ?? [])
-        if !view.settings.nodes.isEmpty, expected.allSatisfy({ responses[$0] != nil }) { return true }
+        func isSettled(_ name: String) -> Bool { responses[name] != nil || failedNodes.contains(name) }
+        if !view.settings.nodes.isEmpty, expected.allSatisfy(isSettled) { return true }
         // Right after the controller starts, the first heartbeats of live nodes may still be missing.
-        return view.now - view.startedAt >= timeout && senderNames.allSatisfy { responses[$0] != nil }
+        return view.now - view.startedAt >= timeout && senderNames.allSatisfy(isSettled)
     }
 }

@@ -101,9 +101,11 @@ struct Vetting {
         let isDropped: Bool = map?.hasDroppedSender(heartbeat) == true
         let isBarred: Bool =
             sender.standing == .barred && !isListed || isDropped && map?.hasDiverged(from: heartbeat) == false
+        // Without a trusted map, even a node without records can supply one, but a node with failed storage cannot.
+        let isUseful: Bool = map == nil ? !round.failedNodes.contains(name) : !claimedPartitions.isEmpty
         return Outsider(
             heartbeat: heartbeat, claimedPartitions: claimedPartitions,
-            needsDecision: !isExcluded && !isBarred && !claimedPartitions.isEmpty,
+            needsDecision: !isExcluded && !isBarred && isUseful,
             hasLeft: !isListed && !isDropped && (isExcluded || heartbeat.mapEpoch <= map?.epoch ?? 0))
     }
 

@@ -49,10 +49,12 @@ struct HealthReport {
             storable: storageFailure == nil, recoveryNeeded: reasons.contains { $0.code == .recoveryNeeded })
         health.reasonCodes = reasons.map(\.code)
         health.reasonNodes = reasons.map(\.node)
+        let lost: [Int] = RestoreReport.unrestoredPartitions(view.state.lost, wall: wallMilliseconds)
+        if let wall = view.state.lost?.wall, !lost.isEmpty { health.lost = LossDocument(partitions: lost, at: wall) }
         let steps: [AdviceDocument] = StatusAdvice(
-            view: view, wallMilliseconds: wallMilliseconds, reasons: reasons, admission: admission,
+            view: view, loss: health.lost, reasons: reasons, admission: admission,
             alarmedNodes: health.alarm ?? [],
-            divergedNodes: foreignProcesses.divergedNames(view)
+            split: splitReport
         ).steps()
         health.advice = steps.isEmpty ? nil : steps
         health.waitingForSpace = ShortageDocument(spaceShortage, view)

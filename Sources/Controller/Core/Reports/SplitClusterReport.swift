@@ -7,7 +7,24 @@ struct SplitClusterReport {
     /// The names of the nodes that a recovery has split off from this cluster. See `ForeignProcesses.divergedNames`.
     let divergedNames: [String]
 
+    /// Whether the cluster has split, and no operator has chosen this side yet.
+    var awaitsChoice: Bool { divergedNames.contains { view.state.dismissed?.contains($0) != true } }
+
+    /// Records that an operator keeps this side. That reduces the split to a note, and changes no node.
+    /// - Returns: the names of the nodes on the other side.
+    func dismiss(in store: StateStore) throws(ControllerError) -> [String] {
+        guard !divergedNames.isEmpty else { throw ControllerError(.conflict, "There is no split to dismiss.") }
+        let earlier: [String] = (view.state.dismissed ?? []).filter { !divergedNames.contains($0) }
+        try store.commit { state, _ in state.dismissed = (earlier + divergedNames).suffix(ClusterMap.maximumDropped) }
+        return divergedNames
+    }
+
     func reasons() -> [Reason] {
+        guard awaitsChoice, let divergenceNote else { return leftBehindReasons }
+        return leftBehindReasons + [Reason(.clusterSplit, divergenceNote)]
+    }
+
+    private var leftBehindReasons: [Reason] {
         view.droppedNodes.map { node in
             let evidence: LeftBehind? = view.heartbeats[node.id]?.leftBehind
             let witness: String = evidence?.witness.map(view.name) ?? "A controller"
@@ -19,13 +36,15 @@ struct SplitClusterReport {
         }
     }
 
-    func notes() -> [String] { [divergenceNote, bootstrapNote].compactMap { $0 } }
+    func notes() -> [String] { [awaitsChoice ? nil : divergenceNote, bootstrapNote].compactMap { $0 } }
 
     private var divergenceNote: String? {
         guard !divergedNames.isEmpty else { return nil }
+        let members: String = Advice.commaSeparated(view.orderedNodes.map(\.name))
         return
-            "The cluster has two continuations: \(Advice.commaSeparated(divergedNames)) continued apart from this one after a "
-            + "recovery. Both may have accepted writes, and both keep their data until you choose one"
+            "The cluster has two continuations: \(Advice.commaSeparated(divergedNames)) continued apart from \(members) "
+            + "after a recovery. Both may have accepted writes"
+            + (awaitsChoice ? ", and both keep their data until you choose one" : ". An operator has chosen \(members)")
     }
 
     private var bootstrapNote: String? {

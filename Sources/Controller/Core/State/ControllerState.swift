@@ -35,6 +35,8 @@ struct ControllerState: Hashable, Sendable, Codable {
     var overriddenPolicy: ReplicationPolicy?
     /// The partitions whose data was lost in a recovery and has not been restored yet.
     var lost: LostPartitions?
+    /// The names of the nodes on the other side of a split that an operator has dismissed.
+    var dismissed: [String]?
 
     /// The record with this name, even if the node was removed.
     func node(named name: String) -> NodeRecord? { nodes.first { $0.name == name } }
@@ -71,6 +73,7 @@ extension ControllerState {
         policy = try container.decodeIfPresent(ReplicationPolicy.self, forKey: .policy)
         overriddenPolicy = try container.decodeIfPresent(ReplicationPolicy.self, forKey: .overriddenPolicy)
         lost = try container.decodeIfPresent(LostPartitions.self, forKey: .lost)
+        dismissed = try container.decodeIfPresent([String].self, forKey: .dismissed)
     }
 }
 
@@ -140,7 +143,13 @@ struct NodeRecord: Hashable, Sendable, Codable {
         controlAddress = heartbeat.controlAddress
         zone = heartbeat.zone
         weight = heartbeat.weight
-        launch = heartbeat.launch
+        launch = Self.launch(of: heartbeat)
+    }
+
+    static func launch(of heartbeat: Heartbeat) -> NodeLaunch? {
+        guard var launch = heartbeat.launch else { return nil }
+        (launch.backend, launch.weight) = launch.isJoined ? (heartbeat.backend, heartbeat.weight) : (nil, nil)
+        return launch
     }
 
     /// Creates the record of a member that has not sent a heartbeat, from its entry in a map.

@@ -44,6 +44,16 @@ groups:
             Nothing is re-replicated, and unavailable keys raise no alert. Run `kv status`, and follow the steps that it
             shows. If it reports a healthy cluster, check that Prometheus scrapes every control port.
 
+      - alert: KVClusterSplit
+        expr: max by (job) (kv_cluster_split{job="kv"}) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The cluster has split
+          description: >-
+            Some nodes have continued apart from the others after a recovery, and both sides may have accepted writes.
+            Run `kv status`, and choose the side to keep. `kv alarm dismiss` keeps the side that it is sent to.
+
       - alert: KVUnderReplicated
         expr: max by (job) (kv_partitions{job="kv", state="under_replicated"}) > 0
         for: 30m
