@@ -30,7 +30,8 @@ struct KV: AsyncParsableCommand {
             CommandGroup(
                 name: "Key",
                 subcommands: [
-                    Get.self, Put.self, Delete.self, Increment.self, TimeToLive.self, Transact.self, List.self,
+                    Get.self, Put.self, Delete.self, Undo.self, Increment.self, TimeToLive.self, Transact.self,
+                    List.self,
                     Count.self, Watch.self,
                     Replicas.self, Lock.self, RunSession.self, Import.self, Export.self,
                 ]),

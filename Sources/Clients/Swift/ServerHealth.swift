@@ -12,7 +12,8 @@ package struct ServerHealth: Decodable, Sendable {
     /// controller. The name has an `x-` prefix because servers reject unknown headers that begin with `kv-`.
     package static let probeHeader = "x-kv-probe"
 
-    private var cluster: String
+    package var cluster: String
+    private var reasonCodes: [String]?
     private var peers: Peers?
     package var clusterID: String?
     /// The node's name. `nil` if the response is from a controller.
@@ -23,11 +24,17 @@ package struct ServerHealth: Decodable, Sendable {
     private enum CodingKeys: String, CodingKey {
         case cluster, peers, node, controller
         case clusterID = "cluster_id"
+        case reasonCodes = "reason_codes"
     }
 
     /// Parses the body of a `/health` response. Returns `nil` if the body is not a health document.
     init?(_ body: [UInt8]) {
         do { self = try JSONDecoder().decode(Self.self, from: Data(body)) } catch { return nil }
+    }
+
+    /// Whether a control port has only its own view of the cluster, or one that a recovery has outdated.
+    package var lacksController: Bool {
+        reasonCodes?.contains { ["no_controller", "left_behind"].contains($0) } == true
     }
 
     /// Whether the node can reach at most half of all nodes, counting itself. A node reports its lost peers well before

@@ -69,6 +69,12 @@ public struct SnapshotHead: Hashable, Sendable, Codable {
     public var counter: UInt64?
     /// The cluster's token hashes and revocations. Present if an administrator saved all of the cluster's keys.
     package var tokens: TokenLedger?
+    /// The ID of the cluster, in decimal. Since 0.6.0.
+    package var clusterID: String?
+    /// The partitions whose keys the snapshot lacks, because a recovery had lost them and they were not yet restored.
+    package var lostPartitions: [Int]?
+    /// Present if the records are those that a command has replaced.
+    package var undo: UndoHead?
 
     public init(source: Source, name: String, createdAt: UInt64, prefix: String = "") {
         self.source = source
@@ -78,7 +84,9 @@ public struct SnapshotHead: Hashable, Sendable, Codable {
     }
 
     private enum CodingKeys: String, CodingKey {
-        case format, source, name, prefix, counter, tokens
+        case format, source, name, prefix, counter, tokens, undo
+        case clusterID = "cluster_id"
+        case lostPartitions = "lost_partitions"
         case isPointInTime = "point_in_time"
         case createdAt = "created_at"
     }

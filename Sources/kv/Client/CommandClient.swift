@@ -92,6 +92,19 @@ final class CommandClient: Sendable {
         return try selected.server.makeStoreClient(fallbacks: fallbacks)
     }
 
+    /// The name and ID of the cluster. This needs neither a controller nor a node that is ready.
+    func fetchIdentity() async throws(CommandFailure) -> ServerHealth {
+        let server: Endpoint = try await currentEndpoint()
+        let response: ServerResponse = try await server.send(
+            .get, "/health", headers: [(ServerHealth.probeHeader, "true")])
+        do { return try server.decode(ServerHealth.self, from: response) } catch {
+            throw server.failure(response, isWrite: false)
+        }
+    }
+
+    /// Makes the next request probe the endpoints again, for a command that waits while the cluster changes.
+    func reselect() { state.locked { $0.selection = nil } }
+
     func fetchDocument<Document: Decodable>(
         _ path: String, as type: Document.Type
     ) async throws(CommandFailure) -> Document {
@@ -116,7 +129,8 @@ final class CommandClient: Sendable {
         for endpoint in endpoints { try endpoint.validate() }
         let selection: Selection = try await Race.first(
             of: currentState.endpointOrder.filter { !failed.contains($0) },
-            headStart: min(.milliseconds(250), timeout / (8 * endpoints.count))
+            headStart: min(.milliseconds(250), timeout / (8 * endpoints.count)),
+            isFallback: { $0.server.lacksController }
         ) { [self] index in
             await probe.resolve(endpoints[index]).map { Selection(index: index, server: $0) }
         }

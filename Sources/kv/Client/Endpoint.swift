@@ -15,6 +15,8 @@ struct Endpoint: Sendable {
     /// The expected cluster ID. It is set if the address was discovered instead of given by the user, so that a server
     /// of another cluster rejects the requests.
     var clusterID: String?
+    /// Whether the probe found a control port that could not reach a working controller.
+    var lacksController = false
     private let address: Result<ServerAddress, CommandFailure>
     /// The transport, or the error from creating it. The first request throws that error.
     private let transport: Result<Transport, CommandFailure>

@@ -64,7 +64,11 @@ struct EndpointProbe: Sendable {
         {
             throw CommandFailure(.error, "\(endpoint.url) is not a node of the default cluster")
         }
-        guard let node = health.node, destination != .node(node) else { return endpoint }
+        guard let node = health.node, destination != .node(node) else {
+            var server: Endpoint = endpoint
+            server.lacksController = destination == .controller && health.lacksController
+            return server
+        }
         guard destination == .anyServer else { return try await controller(of: node, health, at: endpoint) }
         if response.status != 200 || health.isInMinority, hasAlternatives {
             await Race.sleepUnlessCancelled(Self.notReadyDelay)
@@ -119,6 +123,7 @@ struct EndpointProbe: Sendable {
         }
         guard controllerHealth.clusterID == health.clusterID else { throw failure("\(url) belongs to another cluster") }
         controller.clusterID = health.clusterID
+        controller.lacksController = destination == .controller && controllerHealth.lacksController
         return controller
     }
 }

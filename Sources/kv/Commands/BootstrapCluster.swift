@@ -29,7 +29,7 @@ struct BootstrapCluster: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let clients: [CommandClient] = from == nil ? target.controllerClients() : [target.controllerClient()]
+        let clients: [CommandClient] = target.controllerClients()
         let id: String = try await Retry(for: .milliseconds(wait.milliseconds)).runReportingWaits {
             let document: BootstrapDocument = try await request(through: clients)
             guard let id = document.clusterID else {

@@ -20,6 +20,7 @@ struct Delete: AsyncParsableCommand {
 
     @OptionGroup var target: TargetOptions
     @OptionGroup var internalRecords: InternalRecordOptions
+    @OptionGroup var undo: UndoOptions
 
     @Option(help: ArgumentHelp("Delete only if the key has this version.", valueName: "version"))
     var ifVersion: String?
@@ -50,22 +51,41 @@ struct Delete: AsyncParsableCommand {
 
     func run() async throws {
         let reader: KeyReader = KeyReader(target, node: node)
-        guard let key else {
-            var deletion: PrefixDeletion = PrefixDeletion(reader, prefix: prefix ?? "")
-            let count: Int =
-                internalRecords.treatsAsOrdinaryKeys
-                ? try await PrefixRequest(reader: reader, prefix: prefix).delete(all: all, dryRun: dryRun)
-                : try await deletion.run(isDryRun: dryRun)
-            Output.line(String(count))
-            if dryRun { Output.note("dry run: no keys were deleted") }
-            return
+        if let key { return try await delete(key, reader) }
+        guard !dryRun else {
+            Output.line(String(try await deletePrefix(reader)))
+            return Output.note("dry run: no keys were deleted")
         }
-        if !internalRecords.treatsAsOrdinaryKeys {
-            let writeGuard: RedisWriteGuard = RedisWriteGuard(reader: reader)
-            try await writeGuard.rejectInternalRecord(key)
-            if try await writeGuard.deleteLargeCollection(key, ifVersion: ifVersion) { return }
+        try await undo.run(["del"] + (prefix.map { ["--prefix", $0] } ?? ["--all"]), reader) { recorder in
+            guard let recorder else { return Output.line(String(try await deletePrefix(reader))) }
+            if !internalRecords.treatsAsOrdinaryKeys {
+                try await PrefixDeletion(reader, prefix: prefix ?? "").rejectInternalRecords()
+            }
+            var deletion = UndoablePrefixDeletion(recorder, prefix: prefix ?? "")
+            Output.line(String(try await deletion.run { try await deletePrefix(reader) }))
         }
-        let headers = ifVersion.map { [("if-match", "\"\($0)\"")] } ?? []
-        _ = try await reader.client.request(.delete, try target.pathForKey(key, [("node", node)]), headers: headers)
+    }
+
+    private func deletePrefix(_ reader: KeyReader) async throws -> Int {
+        var deletion = PrefixDeletion(reader, prefix: prefix ?? "")
+        return internalRecords.treatsAsOrdinaryKeys
+            ? try await PrefixRequest(reader: reader, prefix: prefix).delete(all: all, dryRun: dryRun)
+            : try await deletion.run(isDryRun: dryRun)
+    }
+
+    private func delete(_ key: String, _ reader: KeyReader) async throws {
+        let writeGuard: RedisWriteGuard? = internalRecords.treatsAsOrdinaryKeys ? nil : RedisWriteGuard(reader: reader)
+        try await writeGuard?.rejectInternalRecord(key)
+        let path: String = try target.pathForKey(key, [("node", node)])
+        let condition: UndoableWrite.Headers = ifVersion.map { [("if-match", "\"\($0)\"")] } ?? []
+        func send(_ condition: UndoableWrite.Headers) async throws -> ServerResponse {
+            try await reader.client.request(.delete, path, headers: condition)
+        }
+        try await undo.run(["del", key], reader) { recorder in
+            let write: UndoableWrite? = recorder.map { UndoableWrite(recorder: $0, key: key, condition: condition) }
+            if try await write?.run(after: { _ in nil }, send: send) != nil { return }
+            if try await writeGuard?.deleteLargeCollection(key, ifVersion: ifVersion) == true { return }
+            _ = try await send(condition)
+        }
     }
 }

@@ -23,6 +23,7 @@ struct Import: AsyncParsableCommand {
 
     @OptionGroup var target: TargetOptions
     @OptionGroup var internalRecords: InternalRecordOptions
+    @OptionGroup var undo: UndoOptions
 
     @Flag(help: "Replace the values and expiry times of existing keys.")
     var overwrite = false
@@ -54,28 +55,42 @@ struct Import: AsyncParsableCommand {
     }
 
     func run() async throws {
+        let reader = KeyReader(target)
+        guard !dryRun else { return try await run(reader, recorder: nil) }
+        try await undo.run(["import"] + (overwrite ? ["--overwrite"] : []) + [file], reader, replacesValues: overwrite)
+        {
+            try await run(reader, recorder: $0)
+        }
+    }
+
+    private func run(_ reader: KeyReader, recorder: UndoRecorder?) async throws {
         if RedisImportOptions.isURL(file) {
+            try await recorder?.giveUp(UndoRecorder.redis)
             return try await redis.run(from: file, overwrites: overwrite, isDryRun: dryRun)
         }
         let sourceName: String = file == "-" ? "standard input" : file
         var source = ExportReader(
             JSONStream(try TextInput(read: openInput().read), inputName: sourceName),
             leaseTTLMilliseconds: leaseTTL.map { UInt64($0.milliseconds) })
-        let reader: KeyReader = KeyReader(target)
         let client: CommandClient = reader.client
         // Send one request without retries first, so that a wrong address fails immediately instead of being retried as
         // if the cluster were down.
         _ = try await client.request(.get, "/whoami")
-        let writer = ImportWriter(store: try await client.makeStoreClient(), overwrites: overwrite, isDryRun: dryRun)
+        let writer = ImportWriter(
+            store: try await client.makeStoreClient(), overwrites: overwrite, isDryRun: dryRun, recorder: recorder)
         let report = ImportReport(isDryRun: dryRun)
         defer { report.printTotals() }
         if internalRecords.treatsAsOrdinaryKeys {
-            try await Importer.run(&source, writer, report)
+            var input = try await UndoableImport(source, recorder, writer.store)
+            try await Importer.run(&input, writer, report)
+            source = input.source
         } else {
-            var guardedSource: RedisImportGuard = RedisImportGuard(source, reader, report, overwrites: overwrite)
-            try await Importer.run(&guardedSource, writer, report)
-            for database in guardedSource.deferredDatabases { try await database.write(reader, writer, report) }
-            source = guardedSource.source
+            var input = try await UndoableImport(
+                RedisImportGuard(source, reader, report, overwrites: overwrite), recorder, writer.store)
+            if !input.source.deferredDatabases.isEmpty { try await recorder?.giveUp(UndoRecorder.redis) }
+            try await Importer.run(&input, writer, report)
+            for database in input.source.deferredDatabases { try await database.write(reader, writer, report) }
+            source = input.source.source
         }
         guard allowEmpty || !source.isBlank else {
             throw CommandFailure(

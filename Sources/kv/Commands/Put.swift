@@ -3,6 +3,7 @@ import FoundationEssentials
 import KVClient
 import KVDocuments
 import KVServer
+import KVSnapshot
 
 /// `kv put`
 struct Put: AsyncParsableCommand {
@@ -21,6 +22,7 @@ struct Put: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
     /// `--internal` (`treatsAsOrdinaryKeys`), which skips the checks that protect the records of Redis databases.
     @OptionGroup var internalRecords: InternalRecordOptions
+    @OptionGroup var undo: UndoOptions
 
     @Option(help: .duration("The time to live, after which the key expires."))
     var ttl: DurationArgument<Seconds>?
@@ -52,19 +54,33 @@ struct Put: AsyncParsableCommand {
     func run() async throws {
         let reader: KeyReader = KeyReader(target, node: node)
         let client: CommandClient = reader.client
-        var headers = [("content-type", keepTTL ? "application/json" : "application/octet-stream")]
-        if ifAbsent { headers.append(("if-none-match", "*")) }
-        if let ifVersion { headers.append(("if-match", "\"\(ifVersion)\"")) }
+        let headers = [("content-type", keepTTL ? "application/json" : "application/octet-stream")]
+        let condition: UndoableWrite.Headers =
+            ifAbsent ? [("if-none-match", "*")] : ifVersion.map { [("if-match", "\"\($0)\"")] } ?? []
         let path = try target.pathForKey(key, [("ttl", ttl.map { String($0.seconds) }), ("node", node)])
-        var body = try value.map { try ValueSource($0).bytes() } ?? ValueSource.readOmittedValue()
+        let bytes = try value.map { try ValueSource($0).bytes() } ?? ValueSource.readOmittedValue()
         if !internalRecords.treatsAsOrdinaryKeys {
-            try await RedisWriteGuard(reader: reader).checkWrite(key, value: body, mayDiscardValue: !ifAbsent)
+            try await RedisWriteGuard(reader: reader).checkWrite(key, value: bytes, mayDiscardValue: !ifAbsent)
         }
-        if keepTTL {
-            body = Array(#"{"keep_ttl":true,"encoding":"base64","value":"\#(Data(body).base64EncodedString())"}"#.utf8)
+        let body: [UInt8] =
+            keepTTL
+            ? Array(#"{"keep_ttl":true,"encoding":"base64","value":"\#(Data(bytes).base64EncodedString())"}"#.utf8)
+            : bytes
+        func send(_ condition: UndoableWrite.Headers) async throws -> ServerResponse {
+            try await client.request(.put, path, headers: headers + condition, body: body)
         }
-        let response = try await client.request(.put, path, headers: headers, body: body)
-        try client.printWriteResult(response, output.output ?? .raw) { $0.version }
+        try await undo.run(["put", key], reader) { recorder in
+            let write: UndoableWrite? = recorder.map { UndoableWrite(recorder: $0, key: key, condition: condition) }
+            let saved: ServerResponse? = try await write?.run(after: { describe(bytes, replacing: $0) }, send: send)
+            let response: ServerResponse = if let saved { saved } else { try await send(condition) }
+            try client.printWriteResult(response, output.output ?? .raw) { $0.version }
+        }
+    }
+
+    private func describe(_ value: [UInt8], replacing old: Entry?) -> UndoHead.Written {
+        let expiresAt: UInt64? =
+            keepTTL ? old?.expiresAt : ttl.map { WallClock.milliseconds() + UInt64(clamping: $0.milliseconds) }
+        return UndoHead.Written(value, expiresAt: expiresAt ?? 0, isExact: keepTTL)
     }
 }
 

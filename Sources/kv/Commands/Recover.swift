@@ -12,7 +12,8 @@ struct Recover: AsyncParsableCommand {
             Prints a recovery plan; --yes applies it. Use this command if the controller's data directory is empty \
             or outdated, if an embedded controller has permanently lost its majority, if nodes were restored from \
             backups, or if partitions have permanently lost their quorum. Nodes keep serving requests during \
-            recovery. If it is interrupted, run it again.
+            recovery. If it is interrupted, run it again. The command first contacts the nodes that the plan drops, \
+            and fails if one of them is still serving.
             """)
 
     @OptionGroup var target: TargetOptions
@@ -51,27 +52,47 @@ struct Recover: AsyncParsableCommand {
 
     @OptionGroup var output: OutputOptions
 
+    /// Requests the plan, checks it against the nodes, and applies it if `--yes` is set.
+    private func request(_ client: CommandClient, attempts: Int = 3) async throws(CommandFailure) -> ServerResponse {
+        func path(plan: String?) -> String {
+            let parameters: [(String, String?)] =
+                [("accept_loss", acceptLoss ? "true" : nil), ("plan", plan)]
+                + (nodeLists + [("stopped", stopped)]).map { ($0, $1.isEmpty ? nil : $1.joined(separator: ",")) }
+            return target.pathWithQuery("/recover", parameters)
+        }
+        let response: ServerResponse = try await client.request(.get, path(plan: plan))
+        let server: Endpoint = try await client.currentEndpoint()
+        let document: RecoveryDocument = try client.decode(RecoveryDocument.self, from: response)
+        if let objection = await ServingNodes.objection(to: document, from: server, target) {
+            if yes { throw objection }
+            Output.note("warning: \(objection.message)")
+        }
+        guard yes else { return response }
+        do throws(CommandFailure) {
+            // Only the plan that was checked may be applied, so this names it and does not fail over.
+            return try await server.request(.post, path(plan: plan ?? document.plan))
+        } catch {
+            // Released servers have no separate error code for a changed plan.
+            guard plan == nil, attempts > 1, error.message.contains("plan has another ID") else { throw error }
+            return try await request(client, attempts: attempts - 1)
+        }
+    }
+
     func run() async throws {
         var target = target
         // The server waits for unresponsive nodes, so this request needs a longer timeout.
         if target.timeoutMilliseconds < 30_000 { target.requestedTimeout = DurationArgument(seconds: 30) }
         let client = target.controllerClient()
-        let parameters: [(String, String?)] =
-            [("accept_loss", acceptLoss ? "true" : nil), ("plan", plan)]
-            + (nodeLists + [("stopped", stopped)]).map { ($0, $1.isEmpty ? nil : $1.joined(separator: ",")) }
         let response: ServerResponse
-        do throws(CommandFailure) {
-            response = try await client.request(yes ? .post : .get, target.pathWithQuery("/recover", parameters))
-        } catch {
-            throw target.addingURL(error)
-        }
+        do throws(CommandFailure) { response = try await request(client) } catch { throw target.addingURL(error) }
         if output.output == .json { return response.printJSON() }
         let document = try client.decode(RecoveryDocument.self, from: response)
         var table = Table("node", "state", "map", "keys")
         for node in document.nodes {
             let state: String? = node.empty == true ? "running without data" : Recover.stateLabels[node.state.rawValue]
             table.add(
-                node.name, state ?? node.state.rawValue, Recover.numberText(node.mapEpoch),
+                node.name, node.failed == true ? "storage failed" : state ?? node.state.rawValue,
+                Recover.numberText(node.mapEpoch),
                 Recover.numberText(node.keys))
         }
         table.print()

@@ -1,4 +1,5 @@
 import ArgumentParser
+import KVController
 import KVProtocols
 import KVSnapshot
 
@@ -45,10 +46,20 @@ struct RestoreSnapshot: AsyncParsableCommand {
     @Option(help: "Restore only keys with this prefix. Defaults to the prefix that the snapshot was saved with.")
     var prefix: String?
 
+    /// An array, because the parser would otherwise drop all but the last value without an error.
+    @Option(
+        name: .customLong("key"), help: "Restore only this key. Exits with status 3 if the snapshot does not have it.")
+    var keys: [String] = []
+
+    private var key: String? { keys.first }
+
     @Option(
         help: ArgumentHelp(
             "Restore only keys in these partitions, such as the ones that `kv recover` has lost.", valueName: "0-3,7"))
     var partitions: String?
+
+    @Flag(help: "Restore lost --partitions even from a snapshot of another cluster, or from after their loss.")
+    var force = false
 
     @Option(
         help: ArgumentHelp(
@@ -68,6 +79,11 @@ struct RestoreSnapshot: AsyncParsableCommand {
         }
         // An unset variable in a script must not widen a restore to the whole cluster.
         guard prefix != "" else { throw ValidationError("the prefix is empty; to restore every key, omit --prefix") }
+        guard keys.count <= 1 else { throw ValidationError("--key takes one key; run the command once for each") }
+        guard key != "" else { throw ValidationError("the key is empty, possibly because a variable is unset") }
+        guard key == nil || prefix == nil && partitions == nil else {
+            throw ValidationError("--key cannot be combined with --prefix or --partitions")
+        }
         guard replace || !yes else { throw ValidationError("--yes applies only to --replace") }
     }
 
@@ -82,10 +98,13 @@ struct RestoreSnapshot: AsyncParsableCommand {
         // Without `--tokens`, a restore that is limited by `--prefix` or `--partitions` acts like `--no-tokens`,
         // because restoring some keys should not change who has access.
         let tokenPlan = try await SnapshotTokens(target).plan(
-            source.head.tokens, tokensFlag: tokens ?? (prefix ?? partitions).map { _ in false })
+            source.head.tokens, tokensFlag: tokens ?? (key ?? prefix ?? partitions).map { _ in false })
+        let survey = SnapshotSurvey(
+            keyPrefix: try effectivePrefix(of: source.head), isOneKey: key != nil, partitions: selection,
+            isExpiryExact: cluster.hasFullRestoreLevel)
+        try await checkLosses(source.head, cluster, survey)
         let restore = Restore(
-            source, into: cluster, mode: replace ? .replace : overwrite ? .overwrite : .keep,
-            prefix: try effectivePrefix(of: source.head), partitions: selection, tokens: tokenPlan)
+            source, into: cluster, mode: replace ? .replace : overwrite ? .overwrite : .keep, survey, tokens: tokenPlan)
         guard dryRun || replace && !yes else {
             return try await restore.run(aboveCounter: above.flatMap { KVProtocols.Version($0) }?.ballot.counter)
         }
@@ -96,20 +115,36 @@ struct RestoreSnapshot: AsyncParsableCommand {
         guard dryRun else { throw CommandFailure(.error, "nothing was changed; to apply these changes, add --yes") }
     }
 
-    /// Returns the prefix of the keys to restore: the longer of `--prefix` and the prefix that the snapshot was saved
-    /// with. The snapshot has no information about keys outside its prefix.
+    /// Keeps a snapshot that lacks lost partitions from passing for their backup.
+    private func checkLosses(_ head: SnapshotHead, _ cluster: RestoreTarget, _ survey: SnapshotSurvey) async throws {
+        if let lost = head.lostPartitions {
+            Output.note("warning: the snapshot's cluster had lost the keys of its partitions \(Wording.ranges(lost))")
+        }
+        guard survey.keyPrefix.isEmpty, let count = cluster.backupSupport?.partitions,
+            let gap = await PartitionLoss.fetch(through: cluster.client)?.gap(in: head)
+        else { return }
+        let selected: Set<Int> = survey.partitions?.selectedPartitions ?? Set(0..<count)
+        guard !selected.isDisjoint(with: gap.partitions) else { return }
+        guard partitions == nil || force else {
+            throw CommandFailure(
+                .error,
+                "nothing was changed: \(gap.message). Use one of this cluster from before the loss, or add --force")
+        }
+        Output.note("warning: \(gap.message)")
+        if !force { survey.auditedPartitions = selected.subtracting(gap.partitions) }
+    }
+
     private func effectivePrefix(of head: SnapshotHead) throws(CommandFailure) -> [UInt8] {
+        guard !replace || head.undo == nil else {
+            throw CommandFailure(.error, "cannot use --replace with an undo file; use `kv undo` or --overwrite")
+        }
         guard !replace || head.source == .cluster else {
             throw CommandFailure(
                 .error,
                 "cannot use --replace with a snapshot of one node, because it would delete the keys of other nodes; "
                     + "use --overwrite, or restore into a new cluster")
         }
-        let (saved, requested): ([UInt8], [UInt8]) = (Array(head.prefix.utf8), Array((prefix ?? "").utf8))
-        if saved.starts(with: requested) { return saved }
-        if requested.starts(with: saved) { return requested }
-        throw CommandFailure(
-            .error,
-            "the snapshot has only keys with the prefix \(ImportReport.quoted(saved)); change or omit --prefix")
+        if let key { return Array(key.utf8) }
+        return try head.effectivePrefix(prefix)
     }
 }

@@ -61,6 +61,12 @@ struct RunNode: AsyncParsableCommand {
 
     @Option(help: "With --join, the node's relative share of the replicas. Defaults to 100.") var weight: Int?
 
+    /// The flags whose values a restart or a replacement must keep.
+    static let settingFlags: [(flag: String, setting: Overrides.Setting)] = [
+        ("--listen", .nodeListen), ("--peer-listen", .nodePeerListen), ("--control-listen", .nodeControlListen),
+        ("--redis-listen", .nodeRedisListen), ("--redis-database", .nodeRedisDatabase), ("--zone", .nodeZone),
+    ]
+
     func validate() throws {
         guard join != nil || backend == nil && plugin == nil && option.isEmpty && weight == nil else {
             throw ValidationError(
@@ -151,6 +157,10 @@ struct RunNode: AsyncParsableCommand {
         let configOption: [String] =
             server.configuration.path(overrides).map { ["--config", URL(fileURLWithPath: $0).path] } ?? []
         let configurationDeterminesDirectory: Bool = overrides[.nodeData] == nil && node.backend.path.hasPrefix("/")
-        return configOption + ["--name", node.name] + (configurationDeterminesDirectory ? [] : dataDirOption)
+        // Each is one argument, because a controller rejects a heartbeat with more than 15.
+        let flags: [String] = Self.settingFlags.compactMap { flag, setting in
+            overrides[setting].flatMap { $0.isEmpty ? nil : "\(flag)=\($0)" }
+        }
+        return configOption + ["--name", node.name] + (configurationDeterminesDirectory ? [] : dataDirOption) + flags
     }
 }

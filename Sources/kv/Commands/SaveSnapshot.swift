@@ -1,6 +1,7 @@
 import ArgumentParser
 import FoundationEssentials
 import KVClient
+import KVController
 import KVDocuments
 import KVProtocols
 import KVServer
@@ -104,11 +105,18 @@ struct SaveSnapshot: AsyncParsableCommand {
 
     private func saveFromCluster(to output: SnapshotOutput) async throws -> SnapshotEnd {
         let client = target.client(node: node)
-        let health = try await client.fetchDocument("/health", as: ClusterNameDocument.self)
+        let health = try await client.fetchDocument("/health", as: ServerHealth.self)
         var head = SnapshotHead(
             source: node == nil ? .cluster : .node, name: node ?? health.cluster, createdAt: WallClock.milliseconds(),
             prefix: prefix ?? "")
+        head.clusterID = health.clusterID
         if node == nil {
+            head.lostPartitions = await PartitionLoss.fetch(through: client)?.partitions
+            if let lost = head.lostPartitions {
+                Output.note(
+                    "warning: this snapshot lacks the keys that a recovery has lost in the partitions "
+                        + "\(Wording.ranges(lost)); keep an earlier snapshot, and restore it as `kv status` shows")
+            }
             if head.prefix.isEmpty { head.tokens = await SnapshotTokens(target).fetch() }
             if let support = try await BackupSupport.fetch(from: client) {
                 return try await savePartitions(head, support, from: client, to: output)

@@ -1,5 +1,6 @@
 import ArgumentParser
 import FoundationEssentials
+import KVController
 import KVProtocols
 import KVServer
 import KVSnapshot
@@ -10,7 +11,10 @@ struct Snapshot: AsyncParsableCommand {
         commandName: "snapshot", abstract: "Save, restore and inspect snapshots.",
         discussion:
             "A snapshot is a single checksummed file that does not depend on the backend or cluster layout.",
-        subcommands: [SaveSnapshot.self, RestoreSnapshot.self, InspectSnapshot.self])
+        subcommands: [
+            SaveSnapshot.self, RestoreSnapshot.self, InspectSnapshot.self, ListSnapshot.self, GetFromSnapshot.self,
+            DiffSnapshot.self,
+        ])
 }
 
 /// `kv snapshot inspect`
@@ -48,19 +52,19 @@ struct InspectSnapshot: AsyncParsableCommand {
                 source: head.source.rawValue, name: head.name, createdAt: head.createdAt, prefix: head.prefix,
                 records: end.records, tombstones: end.tombstones, bytes: end.bytes, content: contentDigest,
                 isPointInTime: head.isPointInTime == true, tokens: head.tokens?.tokens.count,
-                revocations: head.tokens?.revoked.count)
+                revocations: head.tokens?.revoked.count, lostPartitions: head.lostPartitions)
             return Terminal.write(Output.json(Array(try encoder.encode(document))))
         }
-        let date = Date(timeIntervalSince1970: Double(head.createdAt) / 1_000)
         var table = Table("field", "value")
-        table.add("source", "\(head.source.rawValue) \(head.name)")
-        table.add("created", date.ISO8601Format())
+        table.add("source", head.undo.map { "replaced by \($0.command)" } ?? "\(head.source.rawValue) \(head.name)")
+        table.add("created", head.createdText)
         if !head.prefix.isEmpty { table.add("prefix", head.prefix) }
         table.add("records", String(end.records))
         table.add("tombstones", String(end.tombstones))
         table.add("bytes of keys and values", String(end.bytes))
         table.add("content", contentDigest)
         table.add("point-in-time", head.isPointInTime == true ? "per partition" : "no")
+        if let lost = head.lostPartitions { table.add("lost partitions", Wording.ranges(lost)) }
         if let ledger = head.tokens {
             table.add("tokens", "\(ledger.tokens.count) valid, \(ledger.revoked.count) revoked")
         }
@@ -80,11 +84,28 @@ struct InspectSnapshot: AsyncParsableCommand {
         var isPointInTime: Bool
         var tokens: Int?
         var revocations: Int?
+        var lostPartitions: [Int]?
 
         private enum CodingKeys: String, CodingKey {
             case source, name, prefix, records, tombstones, bytes, content, tokens, revocations
+            case lostPartitions = "lost_partitions"
             case createdAt = "created_at"
             case isPointInTime = "point_in_time"
         }
+    }
+}
+
+extension SnapshotHead {
+    var createdText: String { Date(timeIntervalSince1970: Double(createdAt) / 1_000).ISO8601Format() }
+
+    /// Returns the longer of `requested` and the prefix that the snapshot was saved with. The snapshot has no
+    /// information about keys outside its prefix.
+    func effectivePrefix(_ requested: String?) throws(CommandFailure) -> [UInt8] {
+        let (saved, requested): ([UInt8], [UInt8]) = (Array(prefix.utf8), Array((requested ?? "").utf8))
+        if saved.starts(with: requested) { return saved }
+        if requested.starts(with: saved) { return requested }
+        throw CommandFailure(
+            .error,
+            "the snapshot has only keys with the prefix \(ImportReport.quoted(saved)); change or omit --prefix")
     }
 }

@@ -41,6 +41,7 @@ struct Status: AsyncParsableCommand {
                 let response = try await client.request(.get, "/health")
                 let health = try client.decode(HealthDocument.self, from: response)
                 if let reasonNotToStopNode = health.reasonNotToStopNode {
+                    if health.reasonCodes?.contains(.noController) == true { client.reselect() }
                     throw CommandFailure(.error, reasonNotToStopNode, isTransient: true)
                 }
                 return response

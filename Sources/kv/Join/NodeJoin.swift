@@ -17,18 +17,17 @@ struct NodeJoin {
     /// The argument of `--join`: comma-separated URLs, or the path of an invitation file.
     let source: String
     let directory: JoinedDirectory
-    let overrides: Overrides
-    let weight: Int?
+    var overrides: Overrides
+    var weight: Int?
     let backendOptions: [String: OptionValue]
 
     private var urls: [String]? { source.contains("://") ? source.split(separator: ",").map(String.init) : nil }
 
     func run() async throws -> ClusterConfiguration {
         if let enrollment = try Enrollment.read(in: directory.path) {
-            if let file = try differentInvitation(replacing: enrollment.ticket) {
-                return try await rejoinAsNewNode(file)
-            }
-            return try await configurationForRestart(enrollment.ticket)
+            let file: InvitationFile? = readInvitationAfterJoining()
+            if let file, try invitesAgain(file, replacing: enrollment.ticket) { return try await rejoinAsNewNode(file) }
+            return try await configurationForRestart(enrollment.ticket, file)
         }
         try directory.requireEmpty()
         guard let urls else { return try await acceptInvitation(InvitationFile.read(source)) }
@@ -36,7 +35,7 @@ struct NodeJoin {
         guard let name = overrides.node else { throw CommandFailure(.error, "--join URL requires --name") }
         let (client, requestPath) = (Self.client(urls), "/join?name=\(name.percentEncoded)")
         var invitation = InvitationFile(cluster: try await Self.fetchJoinDocument(client, requestPath))
-        let (configuration, cluster) = try await makeConfiguration(invitation)
+        let (configuration, cluster) = try await inheritingSettings(invitation).makeConfiguration(invitation)
         try directory.create()
         invitation.cluster = try client.decode(JoinDocument.self, from: try await client.request(.post, requestPath))
         try directory.enroll(invitation, configuration)
@@ -48,20 +47,54 @@ struct NodeJoin {
 
     private func acceptInvitation(_ file: InvitationFile) async throws -> ClusterConfiguration {
         let invitation: InvitationFile = try await confirmInvitation(file)
-        let (configuration, cluster) = try await makeConfiguration(invitation)
+        let (configuration, cluster) = try await inheritingSettings(invitation).makeConfiguration(invitation)
         try directory.create()
         try directory.enroll(invitation, configuration)
         return cluster
     }
 
-    /// Returns the invitation file that `source` names if it invites the same node into the same cluster again, with a
-    /// ticket other than the saved `ticket`. Returns `nil` otherwise.
-    private func differentInvitation(replacing ticket: JoinTicket) throws -> InvitationFile? {
+    /// Fills the settings that the command line omits from those of the node that the invitation replaces.
+    private func inheritingSettings(_ invitation: InvitationFile) -> NodeJoin {
+        guard let replaced = invitation.cluster.replaces else { return self }
+        var inherited: [Overrides.Setting: String] = replaced.zone.isEmpty ? [:] : [.nodeZone: replaced.zone]
+        let factory: BackendFactory? = BackendRegistry.standard.first { $0.type == replaced.backend }
+        // Options that the old backend lacks select another backend, as they do for a new node.
+        if let factory, factory.loadsLibrary || backendOptions.keys.allSatisfy(factory.options.contains) {
+            inherited[.nodeBackendType] = factory.type
+        }
+        for (flag, value) in zip(replaced.arguments, replaced.arguments.dropFirst()) {
+            guard let setting = RunNode.settingFlags.first(where: { $0.flag == flag })?.setting else { continue }
+            guard setting != .nodeRedisDatabase, let address = NetworkAddress(value) else {
+                if inherited[.nodeRedisListen] != nil { inherited[setting] = value }
+                continue
+            }
+            // The new machine may have another address.
+            let host: String? = address.isWildcard || address.isLoopback ? address.host : invitation.host
+            inherited[setting] = host.flatMap { ListenAddresses.address(host: $0, port: address.port)?.description }
+        }
+        var join: NodeJoin = self
+        join.weight = weight ?? replaced.weight
+        for (setting, value) in inherited where overrides[setting] == nil {
+            join.overrides.set(setting, to: value, flag: "the replaced node's settings")
+        }
+        return join
+    }
+
+    /// Returns the invitation file, if it is still there. A used one may have been shredded or made unreadable, which
+    /// must not prevent a restart.
+    private func readInvitationAfterJoining() -> InvitationFile? {
         guard urls == nil, FileManager.default.fileExists(atPath: source) else { return nil }
-        let file: InvitationFile = try InvitationFile.read(source)
+        do { return try InvitationFile.read(source) } catch {
+            Output.note("warning: starting with the saved configuration: \(error.message)")
+            return nil
+        }
+    }
+
+    /// Whether the file invites the same node into the same cluster again, with a ticket other than the saved one.
+    private func invitesAgain(_ file: InvitationFile, replacing ticket: JoinTicket) throws -> Bool {
         let offered: JoinTicket = try file.cluster.ticket()
-        guard offered != ticket, offered.cluster == ticket.cluster else { return nil }
-        return try directory.configuration().nodeName == file.cluster.name ? file : nil
+        guard offered != ticket, offered.cluster == ticket.cluster else { return false }
+        return try directory.configuration().nodeName == file.cluster.name
     }
 
     /// Rejoins the cluster as a new node, with the saved settings. The old data is moved aside only after the
@@ -99,12 +132,13 @@ struct NodeJoin {
 
     /// Returns the configuration of a node that has already joined. Service managers restart a node with the same
     /// `--join` command, so this must work without the controller and without the invitation file.
-    private func configurationForRestart(_ ticket: JoinTicket) async throws -> ClusterConfiguration {
+    private func configurationForRestart(_ ticket: JoinTicket, _ file: InvitationFile?) async throws
+        -> ClusterConfiguration
+    {
         var problem: String?
         if let urls {
             if let id = await Self.clusterID(at: urls), id != String(ticket.cluster) { problem = "another cluster" }
-        } else if FileManager.default.fileExists(atPath: source) {
-            let offered = try InvitationFile.read(source).cluster.ticket()
+        } else if let offered = try file?.cluster.ticket() {
             if offered != ticket {
                 problem = offered.cluster == ticket.cluster ? "with another invitation" : "another cluster"
             }

@@ -46,6 +46,7 @@ struct ImportWriter: Sendable {
     var purpose = WritePurpose.importing
     /// Whether a write of a single entry sends the absolute expiry time instead of a TTL.
     var sendsAbsoluteExpiry = false
+    var recorder: UndoRecorder?
 
     /// Whether a key's expiry time in the cluster (`stored`) matches its expiry time in a snapshot (`saved`). In both,
     /// 0 means that the key does not expire.
@@ -78,7 +79,7 @@ struct ImportWriter: Sendable {
         var writes = batch
         // A restore that overwrites must read first. Otherwise, after an unknown outcome, it could not distinguish the
         // key's old value from a value that another client wrote after the restore's write.
-        var needsRead = isDryRun || isOverwritingRestore
+        var needsRead = await recorder?.isSaving == true || isDryRun || isOverwritingRestore
         var conflicts = 0
         while conflicts < 3 || (writes.count == 1 && ContinuousClock.now < deadline) {
             guard let key = writes.first?.entry.key else { return }
@@ -104,10 +105,16 @@ struct ImportWriter: Sendable {
         let unexpired = writes.filter { $0.entry.expiresAt == 0 || $0.entry.expiresAt > now }
         outcome.expiredCount += writes.count - unexpired.count
         writes = unexpired
-        do throws(StoreError) {
+        do {
             if needsRead { writes = try await filterNeededWrites(writes, &outcome) }
-            return try await commit(writes) ? .done : .conflict
-        } catch {
+            guard let recorder, await recorder.isSaving else { return try await commit(writes) ? .done : .conflict }
+            let changes: [UndoChange] = writes.map { UndoChange(importing: $0.entry, over: $0.replacedEntry) }
+            guard try await recorder.perform(changes, { [writes] in try await commit(writes) }) else {
+                return .conflict
+            }
+            for change in changes { await recorder.readExpiry(of: change.key) }
+            return .done
+        } catch let error as StoreError {
             if error.kind == .invalid { return .rejected(error.message) }
             if error.mayHaveHappened { for index in writes.indices { writes[index].hadUnknownOutcome = true } }
             let isUnreadable = error.kind == .unavailable && error.code == "storage_failed"

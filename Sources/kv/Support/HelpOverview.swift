@@ -5,7 +5,7 @@ import ArgumentParser
 enum HelpOverview {
     private static let groups: [(title: String, commands: [any ParsableCommand.Type])] = [
         ("Start", [MakeConfiguration.self, Up.self, RunNode.self]),
-        ("Keys", [Get.self, Put.self, Delete.self, List.self, Watch.self, Transact.self, Lock.self]),
+        ("Keys", [Get.self, Put.self, Delete.self, Undo.self, List.self, Watch.self, Transact.self, Lock.self]),
         (
             "Cluster",
             [Status.self, Invite.self, Remove.self, Upgrade.self, Snapshot.self, Backends.self, Security.self]

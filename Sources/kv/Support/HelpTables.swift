@@ -8,6 +8,7 @@ enum HelpTables {
         ("KV_CA", "The path of the cluster's ca.crt, for TLS."),
         ("KV_CONFIG", "The configuration file, used if --config is not set."),
         ("KV_NODE_NAME", "The node that `kv node` runs, used if --name is not set."),
+        ("KV_UNDO", "If off, commands at a terminal save nothing for `kv undo`."),
         ("NO_COLOR", "Disables bold and colored output."),
     ]
 

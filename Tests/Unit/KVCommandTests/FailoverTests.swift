@@ -46,6 +46,16 @@ import Testing
         #expect(!bad.requests.contains("POST /kv/k"))
     }
 
+    @Test(arguments: ["no_controller", "left_behind"])
+    func `a port without a controller is used only if no other has one`(code: String) async throws {
+        let health = Reply.json(#"{"cluster":"demo","reason_codes":["\#(code)"]}"#)
+        let (first, second) = try await (FakeServer(health: health), FakeServer(health: health))
+        let working = try await FakeServer(health: .json(#"{"cluster":"demo","reason_codes":["node_down"]}"#))
+        #expect(
+            try await client(first, second, working, to: .controller).currentEndpoint().url == working.endpoint().url)
+        #expect(try await client(second, first, to: .controller).currentEndpoint().url == second.endpoint().url)
+    }
+
     @Test func `the error names every endpoint`() async throws {
         let (first, second) = try await (FakeServer(health: .disconnect), FakeServer(health: .disconnect))
         let failure = try #require(await failure(client(first, second)))

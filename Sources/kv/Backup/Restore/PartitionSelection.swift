@@ -3,7 +3,7 @@ import KVProtocols
 
 /// The partitions of the target cluster that a restore is limited to.
 struct PartitionSelection {
-    private let selectedPartitions: Set<Int>
+    let selectedPartitions: Set<Int>
     private let partitionCount: Int
 
     /// Parses the argument of `--partitions`.
@@ -27,6 +27,4 @@ struct PartitionSelection {
     func contains(_ key: Key) -> Bool { selectedPartitions.contains(Int(key.partition(of: partitionCount).rawValue)) }
 
     var description: String { Wording.ranges(Array(selectedPartitions), separator: ",") }
-
-    var auditLabel: String { Wording.label(ofPartitions: Array(selectedPartitions)) }
 }

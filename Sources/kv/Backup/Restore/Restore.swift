@@ -1,4 +1,3 @@
-import FoundationEssentials
 import KVProtocols
 import KVSnapshot
 
@@ -23,16 +22,15 @@ final class Restore {
     private var skippedDatabaseMessages: [String] = []
     private var hasReportedOutcome: Bool = false
 
-    /// - Parameter prefix: the prefix of the keys to restore.
     init(
-        _ source: RestoreSource, into target: RestoreTarget, mode: RestoreMode, prefix: [UInt8],
-        partitions: PartitionSelection? = nil, tokens: SnapshotTokens.Plan
+        _ source: RestoreSource, into target: RestoreTarget, mode: RestoreMode, _ survey: SnapshotSurvey,
+        tokens: SnapshotTokens.Plan
     ) {
         self.source = source
         self.target = target
         self.mode = mode
         self.tokens = tokens
-        survey = SnapshotSurvey(keyPrefix: prefix, partitions: partitions, isExpiryExact: target.hasFullRestoreLevel)
+        self.survey = survey
         writer = RestoreWriter(target, survey, mode: mode)
     }
 
@@ -45,14 +43,12 @@ final class Restore {
     func preview() async throws -> CommandFailure? {
         try source.makeRewindable()
         try await readSnapshot()
+        try checkThatKeysMatch()
         let (table, differingKeys, _) = try await comparison.plan()
         try await redis?.checkRestorable()
-        let created: String = Date(timeIntervalSince1970: Double(source.head.createdAt) / 1_000).ISO8601Format()
-        let keys: String =
-            (survey.keyPrefix.isEmpty ? "all keys" : "the prefix \(ImportReport.quoted(survey.keyPrefix))")
-            + (survey.partitions.map { " in the partitions \($0.description)" } ?? "")
         Output.line(
-            "\(keys) of cluster \(target.clusterName), from a snapshot of \(source.head.name) created \(created)")
+            "\(survey.scopeDescription) of cluster \(target.clusterName), from a snapshot of \(source.head.name) "
+                + "created \(source.head.createdText)")
         table.print()
         var problems: [String] = skippedDatabaseMessages + tokens.preview()
         if let size = survey.largestValue, let reason = try await target.rejectionReason(forValueSize: size) {
@@ -100,7 +96,7 @@ final class Restore {
 
     private func apply(_ floor: inout RestoreFloor) async throws {
         defer { writer.endProgress() }
-        if mode == .replace { try source.makeRewindable() }
+        if mode == .replace || survey.isOneKey { try source.makeRewindable() }
         do {
             try await restoreFromPipe(&floor)
             if source.canRewind { try await readSnapshot() }
@@ -110,6 +106,7 @@ final class Restore {
                 "\(error.description). The restore stopped after \(counted(writer.counts.written, "key")), so "
                     + "transactions may be incomplete until you restore an intact copy")
         }
+        try checkThatKeysMatch()
         // Planning also discovers the target's Redis databases.
         let extraKeys: [RestoreTarget.KeyToDelete] = mode == .replace ? try await comparison.plan().extra : []
         try await redis?.checkRestorable()
@@ -172,6 +169,20 @@ final class Restore {
         if let redis, survey.expectsNewerWrites(mode) {
             skippedDatabaseMessages += try await redis.skipConflictingDatabases(of: source)
         }
+    }
+
+    /// Only a missing `--key` is an error, because scripts restore prefixes that can be empty.
+    private func checkThatKeysMatch() throws(CommandFailure) {
+        guard survey.commonPrefix == nil else { return }
+        let isLimited: Bool = !survey.keyPrefix.isEmpty || survey.partitions != nil
+        let cause: String =
+            survey.recordCount > 0
+            ? "the matching keys are deleted or have expired"
+            : survey.keyPrefix.contains(UInt8(ascii: "*")) ? "* is not a wildcard" : "`kv snapshot ls` lists its keys"
+        let message =
+            "the snapshot has no key to restore\(isLimited ? " for \(survey.scopeDescription)" : ""); \(cause)"
+        if survey.isOneKey { throw CommandFailure(.notFound, message) }
+        Output.note("warning: \(message)")
     }
 
     private func finish() async throws {

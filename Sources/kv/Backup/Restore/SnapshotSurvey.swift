@@ -1,3 +1,4 @@
+import KVController
 import KVProtocols
 import KVServer
 import KVSnapshot
@@ -27,7 +28,11 @@ final class SnapshotSurvey {
 
     /// The prefix of the keys to restore.
     let keyPrefix: [UInt8]
+    /// Whether `keyPrefix` is the only key to restore.
+    let isOneKey: Bool
     let partitions: PartitionSelection?
+    /// The partitions that the controller is to consider restored afterwards; `nil` for all.
+    var auditedPartitions: Set<Int>?
     var index: SnapshotIndex
     /// The Redis databases, by their prefixes.
     private(set) var databases: [String: Database] = [:]
@@ -39,7 +44,9 @@ final class SnapshotSurvey {
     private(set) var recordCount: UInt64 = 0
     private var commonPrefixBytes: [UInt8]?
 
-    init(keyPrefix: [UInt8], partitions: PartitionSelection? = nil, isExpiryExact: Bool) {
+    init(keyPrefix: [UInt8], isOneKey: Bool, partitions: PartitionSelection?, isExpiryExact: Bool) {
+        self.isOneKey = isOneKey
+        auditedPartitions = partitions?.selectedPartitions
         self.keyPrefix = keyPrefix
         self.partitions = partitions
         index = SnapshotIndex(isExpiryExact: isExpiryExact)
@@ -47,10 +54,17 @@ final class SnapshotSurvey {
 
     /// The partitions and prefix that the restore covers, as parameters for the audit trail.
     var auditParameters: [(String, String?)] {
-        [
-            ("partitions", partitions?.auditLabel),
-            ("prefix", keyPrefix.isEmpty ? nil : String(decoding: keyPrefix, as: UTF8.self)),
+        // The suffix keeps one key from completing an unfinished restore of the same prefix.
+        let prefix: String = String(decoding: keyPrefix, as: UTF8.self) + (isOneKey ? " (one key)" : "")
+        return [
+            ("partitions", auditedPartitions.map { Wording.label(ofPartitions: Array($0)) }),
+            ("prefix", prefix.isEmpty ? nil : prefix),
         ]
+    }
+
+    var scopeDescription: String {
+        (keyPrefix.isEmpty ? "all keys" : "the \(isOneKey ? "key" : "prefix") \(ImportReport.quoted(keyPrefix))")
+            + (partitions.map { " in the partitions \($0.description)" } ?? "")
     }
 
     /// Whether the target is expected to have writes that are newer than the snapshot. That is the case when
@@ -59,7 +73,7 @@ final class SnapshotSurvey {
     func expectsNewerWrites(_ mode: RestoreMode) -> Bool { mode == .keep && partitions != nil }
 
     private func matchesPrefixAndPartitions(_ key: Key) -> Bool {
-        key.hasPrefix(keyPrefix) && partitions?.contains(key) != false
+        isOneKey ? key.bytes == keyPrefix : key.hasPrefix(keyPrefix) && partitions?.contains(key) != false
     }
 
     /// The longest common prefix of the live keys to restore; `nil` if there are no such keys. Without `--replace`, the

@@ -14,14 +14,17 @@ struct PrefixDeletion {
         self.prefix = prefix
     }
 
+    func rejectInternalRecords() async throws {
+        guard let name = RedisRecordName(prefix), name.selectsInternalRecords,
+            try await ignoringNoQuorum({ try await databases.exists(name.database) }) == true
+        else { return }
+        throw RedisWriteGuard.internalRecordsError(prefix, of: name.database)
+    }
+
     /// Deletes the keys, and returns the number that were deleted, or would be in a dry run.
     mutating func run(isDryRun: Bool) async throws -> Int {
+        try await rejectInternalRecords()
         let name: RedisRecordName? = RedisRecordName(prefix)
-        if let name, name.selectsInternalRecords,
-            try await ignoringNoQuorum({ try await databases.exists(name.database) }) == true
-        {
-            throw RedisWriteGuard.internalRecordsError(prefix, of: name.database)
-        }
         let coveredDatabases: [String] =
             try await ignoringNoQuorum { try await databases.databases(coveredBy: prefix) } ?? []
         if isDryRun { return try await count(hasDatabases: !coveredDatabases.isEmpty) }

@@ -1,0 +1,309 @@
+"""`kv undo`. KV_TEST_UNDO_SEEDS and KV_TEST_UNDO_KEYS enlarge the model test and the bulk test."""
+
+import contextlib
+import json
+import os
+import pathlib
+import pty
+import random
+import re
+import shlex
+import shutil
+import socket
+import subprocess
+import threading
+import time
+
+from fixture import BackupCase, entries, fill, put
+from harness.cluster import Cluster
+from harness.http import request
+from harness.interceptor import Interceptor
+from harness.ports import free_address, host_port
+from harness.processes import inherited, output
+from harness.resp import Connection
+from harness.waiting import eventually
+
+
+class UndoCase(BackupCase):
+    def use(self, store):
+        self.store, self.url = store, store.url("worker1")
+        self.directory = pathlib.Path(self.folder, "state/kv/undo")
+
+    def kv(self, line, status=0, typed=b"", **variables):
+        """Runs a command at a terminal. Returns its redirected output, and keeps its messages in `notes`."""
+        ours, theirs = pty.openpty()
+        environment = inherited() | {"KV_URL": self.url, "XDG_STATE_HOME": f"{self.folder}/state"} | variables
+        options = {"stdin": theirs, "stderr": theirs, "stdout": subprocess.PIPE, "cwd": self.folder, "text": True}
+        with subprocess.Popen([self.binary, *shlex.split(line)], env=environment, **options) as self.process:
+            os.close(theirs)
+            os.write(ours, typed)
+            self.notes = ""
+            # Linux reports the end with EIO.
+            with open(ours, "rb", buffering=0) as terminal, contextlib.suppress(OSError):
+                while part := terminal.read(4096):
+                    self.notes += part.decode(errors="replace")
+            printed = self.process.stdout.read()
+        if status is not None:
+            self.assertEqual(self.process.returncode, status, printed + self.notes)
+        return printed
+
+    def content(self):
+        return {key: (entry["value"], entry.get("expires_at")) for key, entry in entries(self.store).items()}
+
+    def write_import(self, lines):
+        pathlib.Path(self.folder, "in.jsonl").write_text("".join(json.dumps(line) + "\n" for line in lines))
+
+    def intercept(self):
+        proxy = self.enterContext(Interceptor(self.store.http["worker1"]))
+        self.url = proxy.url
+        return proxy
+
+
+class UndoTests(UndoCase):
+    def test_commands_are_reversed_newest_first_after_a_restart(self):
+        self.use(self.cluster())
+        fill(self.store, {"app/a": b"1", "app2": b"", "z": b"3"})
+        put(self.store, "app/t", ttl=1000)
+        self.write_import([{"key": key, "value": value} for key, value in ("z4", "y5", "z6")])
+        history = []
+        for line, printed in (
+            ("put app/a secret --ttl 500", r"[\d.]+\n"),
+            ("put app/t new --keep-ttl", r"[\d.]+\n"),
+            ("put fresh 1 --if-absent", r"[\d.]+\n"),
+            ("del fresh", ""),
+            ("import --overwrite in.jsonl", "(?s:.*)"),
+            ("del --prefix app", "3\n"),
+            ("put z typo --ttl 1ms", r"[\d.]+\n"),
+        ):
+            history.append(self.content())
+            self.assertRegex(self.kv(line), f"^{printed}$")
+            self.assertIn("`kv undo` restores it", self.notes)
+        self.assertEqual({path.stat().st_mode & 0o777 for path in self.directory.iterdir()}, {0o600})
+        self.assertNotIn("secret", self.kv("undo --list"))
+        self.store.kill()
+        self.store.start()
+        self.kv("undo", status=1, typed=b"\n")
+        self.assertRegex(self.kv("undo --dry-run"), r"kv put z, at .*\n.*\nrestore +1 +z")
+        while history:
+            self.kv("undo", typed=b"y\n")
+            self.assertEqual(self.content(), history.pop())
+        self.kv("undo --yes", status=1)
+
+    def test_later_changes_and_other_clusters_are_left_alone(self):
+        self.use(self.cluster())
+        put(self.store, "a", "old")
+        self.kv("put a new --ttl 1000")
+        self.kv(f"undo --yes --url {self.cluster().url()}", status=1)
+        self.assertIn("another cluster", self.notes)
+        put(self.store, "a", "new", ttl=1001)
+        self.kv("undo --yes", status=4)
+        self.assertIn('skipped "a"', self.notes)
+        file = re.search(r"kv snapshot get (\S+) KEY", self.notes)[1]
+        self.assertEqual((self.kv(f"snapshot get {file} a"), self.kv("get a")), ("old", "new"))
+        self.kv(f"snapshot restore --replace --yes {file}", status=1)
+        self.kv(f"snapshot diff {file}", status=1)
+        self.assertRegex(self.kv(f"undo --dry-run {file}"), r"changed since\) +1 +a")
+
+    def test_an_immediate_renewal_is_a_later_change(self):
+        self.use(self.cluster())
+        self.write_import([{"key": "a", "value": "new", "expires_at": int(time.time() + 1000) * 1000}])
+
+        def renew(_, send):
+            response = send()
+            put(self.store, "a", "new", ttl=5000)
+            return response
+
+        self.intercept().on_write = renew
+        for line in ("put a new --ttl 1000", "import --overwrite in.jsonl"):
+            put(self.store, "a", "old")
+            self.kv(line)
+            self.kv("undo --yes", status=4)
+
+    def test_an_early_interruption_does_not_expose_the_previous_command(self):
+        self.use(self.cluster())
+        self.kv("put a wanted")
+        with socket.create_server(("127.0.0.1", 0)) as silent:
+
+            def interrupt():
+                with silent.accept()[0]:
+                    self.process.kill()
+
+            threading.Thread(target=interrupt, daemon=True).start()
+            self.kv(f"del b --url http://{host_port(silent.getsockname())}", status=-9)
+        self.kv("undo --yes", status=1)
+        self.assertEqual(self.content(), {"a": ("wanted", None)})
+        self.kv(f"undo --yes {self.kv('undo --list').split()[-1]}")
+        self.assertEqual(self.content(), {})
+
+    def test_released_results_are_kept(self):
+        self.use(self.cluster())
+        self.shell(self.url, "kv put a 1", XDG_STATE_HOME=f"{self.folder}/state")
+        self.kv("put a 2 --no-undo")
+        self.kv("put a 3", KV_UNDO="off")
+        self.kv("put a 4 --if-absent", status=4)
+        self.kv("del a --if-version 1.1.99", status=4)
+        self.kv("del absent")
+        self.assertEqual(self.kv("del --prefix a --dry-run"), "1\n")
+        self.assertEqual(list(self.directory.glob("*")), [])
+        self.assertEqual([self.kv("del --prefix a") for _ in range(2)], ["1\n", "0\n"])
+        eventually(lambda: self.kv("events").count("all=false prefix=a") == 2, "two audit records")
+        self.store.kill()
+        self.kv("put a 5", status=1)
+        self.assertNotIn("undo", self.notes)
+
+    def test_a_failure_to_save_stops_only_a_script(self):
+        self.use(self.cluster())
+        self.write_import([{"key": "a", "value": "new"}])
+        proxy = self.intercept()
+
+        def contend(_, send):
+            put(self.store, "a", f"old{time.monotonic()}")
+            return send()
+
+        for line in ("put a new", "del a", "del --prefix a", "import --overwrite in.jsonl"):
+            cases = [("/dev/null", lambda _, send: send()), (self.folder, contend)]
+            for directory, proxy.on_write in cases[: 1 if "import" in line else 2]:
+                put(self.store, "a", "old")
+                self.kv(f"{line} --undo-file {directory}/u.kvsnap", status=1)
+                self.assertIn("old", str(self.content()))
+                self.kv(line, XDG_STATE_HOME=f"{directory}/state")
+                self.assertIn("warning: this change cannot be undone", self.notes)
+                self.assertNotIn("old", str(self.content()))
+        self.assertEqual(re.findall(r" (\d+) +kv ", self.kv("undo --list")), ["0"] * 3)
+        self.shell(self.url, "kv del --all --undo-file u.kvsnap; kv undo --yes u.kvsnap", HOME="")
+        self.kv("del a --undo-file u.kvsnap", status=1)
+        self.assertEqual(self.content(), {"a": ("new", None)})
+
+    def test_old_files_are_deleted(self):
+        self.use(self.cluster())
+        self.directory.mkdir(parents=True, mode=0o700)
+        (self.directory / "mine.kvsnap").touch()
+        now = int(time.time() * 1000)
+        for sizes in ({8 * 86_400_000: 1}, {1: 200 << 20, 2: 200 << 20}):
+            for age, size in sizes.items():
+                with open(self.directory / f"{now - age}-1.kvsnap", "wb") as file:
+                    file.truncate(size)
+            self.kv("put a 1")
+            self.assertEqual(
+                [age for age in sizes if (self.directory / f"{now - age}-1.kvsnap").exists()], [*sizes][:-1]
+            )
+            self.assertTrue((self.directory / "mine.kvsnap").exists())
+
+    def test_a_large_redis_collection_is_deleted_with_a_warning(self):
+        address = free_address()
+        listeners = {"worker1": {"redis": [{"listen": host_port(address)}]}}
+        self.use(self.enterContext(Cluster(self.binary, self.folder, 1, extra=lambda name: listeners.get(name, {}))))
+        with Connection(address) as redis:
+            redis.call("SET", "text", "x")
+            self.kv("del {redis}0/text")
+            self.kv("undo --yes")
+            self.assertEqual(redis.call("GET", "text"), b"x")
+            for line in ("del {redis}0/list", "del --prefix {redis}0/l", "del --prefix {redis}"):
+                redis.call("RPUSH", "list", *range(3000))
+                self.kv(f"{line} --undo-file u.kvsnap", status=1)
+                self.assertEqual(redis.call("LLEN", "list"), 3000)
+                self.kv(line)
+                self.assertRegex(self.notes, "cannot be undone: .*Redis")
+                self.assertEqual(redis.call("LLEN", "list"), 0)
+
+    def test_deletes_work_on_a_full_disk_and_beyond_the_size_limit(self):
+        disk = pathlib.Path(self.folder, "disk")
+        disk.mkdir()
+        try:
+            output(["mount", "-t", "tmpfs", "-o", "size=700m", "none", disk])
+        except OSError as error:
+            self.skipTest(str(error))
+        self.addCleanup(output, ["umount", "--lazy", disk])
+        self.use(self.enterContext(Cluster(self.binary, disk, 1, settings={"partitions": 4})))
+
+        def status_of_put(key, size):
+            headers = {"Content-Type": "application/octet-stream"}
+            return request(self.store.http["worker1"], "PUT", f"/kv/{key}", headers, b"x" * size)[0]
+
+        for key in ("a", "b/1", "b/2", *(f"c/{number}" for number in range(129))):
+            eventually(lambda key=key: status_of_put(key, 1 << 20) == 200, "a write")
+        with open(disk / "filler", "wb") as filler:
+            eventually(lambda: not self.store.ask("/nodes/worker1")["unflushed"], "a flush")
+            os.posix_fallocate(filler.fileno(), 0, shutil.disk_usage(disk).free - (30 << 20))
+        eventually(lambda: status_of_put("a", 1) == 507, "a full disk")
+        for line, printed, note in (
+            ("a", "", "1 key;"),
+            ("--prefix b", "2\n", "2 keys;"),
+            ("--all", "129\n", "128 MiB"),
+        ):
+            self.assertEqual(self.kv(f"del {line}"), printed)
+            self.assertIn(note, self.notes)
+        self.kv("undo --yes", status=1)
+        self.assertIn("`kv del --all` saved nothing", self.notes)
+        self.assertEqual(self.content(), {})
+
+    def test_many_keys_return_after_a_failover(self):
+        self.use(self.cluster(nodes=3, partitions=16))
+        count = int(os.environ.get("KV_TEST_UNDO_KEYS", 2500))
+        fill(self.store, {f"app/{number}": b"%100d" % number for number in range(count)})
+        digest = self.shell(self.url, "kv export | cut -d, -f1,2 | sha1sum")
+        self.write_import({"key": f"app/{number}", "value": "new"} for number in range(count))
+        self.kv("import --overwrite in.jsonl")
+        self.assertEqual(self.kv("del --prefix app"), f"{count}\n")
+        self.store.servers["worker3"].kill()
+        for _ in range(2):
+            self.kv("undo --yes --timeout 30s")
+        self.assertEqual(self.shell(self.url, "kv export | cut -d, -f1,2 | sha1sum"), digest)
+
+
+class ModelTests(UndoCase):
+    """Another client writes just before and after the command's requests, and both commands are killed at random.
+
+    The model ignores the command: after the undo, each key must have what the other client wrote last."""
+
+    KEYS = tuple(f"{{m}}{number}" if number < 3 else f"m{number}" for number in range(6))
+
+    def test_only_the_other_clients_writes_remain(self):
+        self.use(self.cluster())
+        self.lock, self.model = threading.Lock(), {}
+        self.intercept().on_write = self.disturb
+        for seed in range(int(os.environ.get("KV_TEST_UNDO_SEEDS", 40))):
+            self.chance, self.kills = random.Random(seed), 2
+            self.run_seed(f"{seed}.kvsnap")
+            with self.lock:
+                self.assertEqual(self.content(), self.model, f"seed {seed}: {self.notes}")
+
+    def write(self):
+        key = self.chance.choice(self.KEYS)
+        put(self.store, key, str(time.monotonic()), ttl=self.chance.choice([None, 10_000]))
+        self.model[key] = self.content()[key]
+
+    def disturb(self, _, send):
+        process = self.process
+        with self.lock:
+            if process.poll() is not None:
+                return None
+            if self.chance.random() < 0.3:
+                self.write()
+            fault = self.chance.choice([None] * 6 + ["kill before", "kill after", "lose"]) if self.kills else None
+            response = None if fault == "kill before" else send()
+            if self.chance.random() < 0.2:
+                self.write()
+            self.kills -= bool(fault)
+            if fault in ("kill before", "kill after"):
+                process.kill()
+                process.wait()
+            return None if fault else response
+
+    def run_seed(self, file):
+        chance = self.chance
+        key, absent = chance.choices(self.KEYS, k=2)
+        request(self.store.http["worker1"], "DELETE", f"/kv/{absent}".replace("{", "%7B").replace("}", "%7D"))
+        self.model.pop(absent, None)
+        self.write()
+        expiry = chance.choice([{}, {"expires_at": int(time.time() + 5000) * 1000}])
+        self.write_import({"key": name, "value": file} | expiry for name in chance.sample(self.KEYS, 4))
+        puts = [f"put {key} {file} {option}" for option in ("", "--ttl 5000", "--keep-ttl")]
+        line = chance.choice([chance.choice(puts), f"del {key}", "del --all", "import --overwrite in.jsonl"])
+        self.kv(f"{line} --undo-file {file}", status=None)
+        self.assertTrue(self.process.returncode in (0, 6, -9) or "keep changing" in self.notes, self.notes)
+        while os.path.exists(f"{self.folder}/{file}"):
+            self.kv(f"undo --yes {file}", status=None)
+            if self.process.returncode != -9:
+                self.assertIn(self.process.returncode, (0, 4), self.notes)
+                return
