@@ -1,7 +1,10 @@
 """The steps of `lifecycle` in which pods, machines or volumes fail."""
 
+import json
+import re
+
 from harness.waiting import eventually, problem_of
-from store import CHART
+from store import CHART, from_manual
 
 CLAIM = {
     "metadata": {"name": "kv-backups"},
@@ -50,6 +53,26 @@ def full_stop(store):
                 store.upgrade("--set log.level=info --set scaleTimeout=5s", fails=True)
                 assert store.uids() == before, "a rollout must not start while a pod is missing"
         store.check()
+
+
+def recovery(store):
+    """Two nodes are stopped in their pods, dropped, and brought back with the printed steps."""
+
+    def on(pod, start):
+        store.run(from_manual(f"kubectl exec kv-1 -c kv -- {start}").replace("kv-1", pod))
+
+    for pod in ("kv-1", "kv-2"):
+        on(pod, "sh -c 'touch")
+    eventually(lambda: "kv recover" in store.kv("status", pod="kv-0"), "the advice to recover")
+    command = re.search("to apply this plan: (.*)", store.kv("recover", pod="kv-0"))[1]
+    steps = json.loads(store.shell(f"{command} -o json", pod="kv-0"))["advice"]
+    assert [step["nodes"] for step in steps] == [["kv-1"], ["kv-2"]], steps
+    eventually(lambda: "controller: kv-0" in store.kv("status", pod="kv-0"), "the controller")
+    for step in steps:
+        rejoin = step["commands"][0]
+        assert "moved the data" in store.shell(f"{rejoin['run']} 2>&1", pod=rejoin["machine"])
+        on(rejoin["machine"], "rm")
+    store.check()
 
 
 def zone_outage(store):

@@ -22,7 +22,7 @@ PROGRAMS = ("buildah", "containerd", "coredns", "debootstrap", "helm", "iptables
 NAMESPACES = ("unshare", "--net", "--mount", "--pid", "--kill-child", "--mount-proc")
 
 
-def enter():
+def enter(needs_release):
     """Runs this script again in new namespaces, and exits with its status. Returns only in that second process."""
     if "KV_LAB" in os.environ:
         return pathlib.Path(os.environ["KV_LAB"])
@@ -31,7 +31,8 @@ def enter():
     if subprocess.run([*NAMESPACES, "true"]).returncode != 0:
         sys.exit("Cannot run kubelets without namespaces. Run this test as root, or in a privileged container.")
     say("building the images")
-    images.build({"new": executable(build=False), "released": f"{ROOT}/.build/releases/{RELEASE}/kv"})
+    released = {"released": f"{ROOT}/.build/releases/{RELEASE}/kv"} if needs_release else {}
+    images.build({"new": executable(build=False)} | released)
     directory = pathlib.Path(tempfile.mkdtemp(prefix="kv-kubernetes-"))
     try:
         cgroups = Cgroups.own().child(directory.name)

@@ -6,4 +6,9 @@ if [ ! -e /proc/net/if_inet6 ]; then
     config=/tmp/cluster.json
 fi
 if [ -e /tmp/zone ]; then export KV_NODE_ZONE="$(cat /tmp/zone)${KV_NODE_ZONE:+/$KV_NODE_ZONE}"; fi
+# A StatefulSet cannot stop one pod, but some steps of a recovery need a stopped node and its volume.
+while [ -e /tmp/stopped ]; do
+    trap exit TERM
+    sleep 1
+done
 exec kv node --config $config
