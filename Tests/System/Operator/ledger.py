@@ -5,6 +5,10 @@ import dataclasses
 import itertools
 
 
+class Violation(Exception):
+    pass
+
+
 @dataclasses.dataclass(frozen=True)
 class Write:
     """The creation of a key. Times are monotonic seconds."""

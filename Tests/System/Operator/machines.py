@@ -12,7 +12,7 @@ from harness import configuration, processes
 from harness.configuration import CONTROLLER
 from harness.http import SECURITY
 from harness.waiting import eventually
-from scenario import CUT, LATE, NEVER, NOW, ROLLBACK, WIPE, Failure, Scenario
+from scenario import CUT, FAIL, LATE, NEVER, NOW, ROLLBACK, WIPE, Failure, Scenario
 
 CLIENT_PORT, CONTROL_PORT = 8001, 8000
 PARTITIONS = 8
@@ -37,6 +37,7 @@ class Machine:
         self.usual_command: list[str] = []
         self.available, self.restarts = NOW, False
         self.is_cut, self.is_dropped, self.is_rolled_back = False, False, False
+        self.failed_pid: int | None = None
         self.has_directory = True
         self.has_data = True
         """Whether the directory certainly has replicas. A new member has none until the cluster is healthy."""
@@ -44,6 +45,10 @@ class Machine:
     @property
     def is_healthy(self) -> bool:
         return self.server.runs and self.has_data and not (self.is_cut or self.is_dropped or self.is_rolled_back)
+
+    @property
+    def has_failed_storage(self) -> bool:
+        return self.server.runs and self.server.pid == self.failed_pid
 
     def start(self, command: list[str] | None = None) -> None:
         self.server.command = command or self.usual_command
@@ -76,13 +81,21 @@ class Machines:
     def url(self, name: str) -> str:
         return f"{'https' if self.scenario.is_secured else 'http'}://{self.all[name].host}:{CONTROL_PORT}"
 
-    def kv(self, words: list[str], through: list[str], on: str | None = None) -> subprocess.CompletedProcess:
+    def kv(
+        self, words: list[str], through: list[str], on: str | None = None, timeout: float | None = None
+    ) -> subprocess.CompletedProcess:
         """Runs a client command with the control ports of `through` in KV_URL, or any command on a machine."""
         namespace = self.all[on].namespace if on else None
         command = [*(["nsenter", f"--net={namespace}"] if namespace else []), self.executable, *words]
         environment = processes.inherited() | self.environment | {"KV_URL": ",".join(map(self.url, through))}
         return subprocess.run(
-            command, env=environment, cwd=self.directory, stdin=subprocess.DEVNULL, capture_output=True, text=True
+            command,
+            env=environment,
+            cwd=self.directory,
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            text=True,
+            timeout=timeout,
         )
 
     def require(self, line: str, through: list[str] | None = None) -> None:
@@ -166,13 +179,17 @@ class Machines:
             machine.available, machine.restarts = failure.available, failure.restarts
             if failure.kind == CUT and machine.namespace:
                 machine.is_cut = True
+            elif failure.kind == FAIL:
+                machine.failed_pid = machine.server.pid
             else:
                 machine.server.kill()
         self._update_network()
         for failure in failures:
             machine = self.all[failure.name]
-            if failure.kind in (WIPE, ROLLBACK):
+            if failure.kind in (WIPE, FAIL, ROLLBACK):
+                machine.server.pause()
                 shutil.rmtree(machine.directory, ignore_errors=True)
+                machine.server.resume()
                 machine.has_data, machine.has_directory = False, failure.kind == ROLLBACK
             if failure.kind == ROLLBACK:
                 os.rename(f"{machine.directory}.copy", machine.directory)

@@ -10,7 +10,7 @@ import prose
 from harness.configuration import CONTROLLER
 from ledger import Acceptance, Ledger
 from machines import Machines
-from scenario import NEVER, NOW
+from scenario import NEVER, NOW, Failure, incident
 
 COUNTED_WORDS = ("--yes", "--as-new", "--from", "--include", "--exclude", "--restored", "--stopped", "restore")
 """They tell the forms of a command apart in the summary of a run."""
@@ -26,7 +26,14 @@ class Operator:
         """The steps that `kv recover` has printed for afterwards."""
         self.commands: list[tuple[str, bool]] = []
         """The name of each command that was run, and whether it succeeded."""
-        self.recoveries = 0
+        self.recoveries, self._error = 0, ""
+        self.chance, self._has_tried_to_save = chance, False
+
+    def draw_incident(self) -> list[Failure]:
+        return incident(self.machines.scenario, self.machines.all, self.chance)
+
+    def check(self) -> None:
+        """Raises Violation if the repaired cluster breaks a rule that only this operator knows."""
 
     @property
     def endpoints(self) -> list[str]:
@@ -80,6 +87,12 @@ class Operator:
                 return named[0].is_dropped == (step["when"] == "is_not_member")
             case "are_outdated":
                 return any(machine.is_dropped or machine.is_rolled_back for machine in named)
+            case "keep_this":
+                return any(machine.is_dropped for machine in named)
+            case "storage_is_broken":
+                return named[0].has_failed_storage
+            case "lacks_snapshot":
+                return not self._has_tried_to_save
             case "has_backup":
                 return self.machines.scenario.has_backup
         return step["when"] in ("always", "existing_cluster", "are_stopped")
@@ -95,7 +108,7 @@ class Operator:
         if when == "existing_cluster":
             is_repaired = "network" in step["text"] and self.machines.repair_network()
             return self._turn_to_nodes_with_data() or is_repaired
-        if when == "can_return_as_new":
+        if when in ("can_return_as_new", "storage_is_broken"):
             named[0].server.kill()
         if when in ("can_return", "can_return_as_new", "has_directory", "lost_directory"):
             is_repaired = self.machines.repair_network()
@@ -137,6 +150,8 @@ class Operator:
             machines.all[on].start([machines.executable, *words])
             self._note_start(machines.all[on], words)
             return True
+        if words[:2] == ["snapshot", "save"]:
+            self._has_tried_to_save, words[-1] = True, "rescued.kvsnap"
         if words[0] == "recover":
             return self._recover(words)
         return self._kv(words, on) is not None
@@ -148,6 +163,7 @@ class Operator:
 
     def _kv(self, words: list[str], on: str | None = None) -> str | None:
         done = self.machines.kv(words, self.endpoints, on)
+        self._error = done.stderr
         name = " ".join([words[0], *(word for word in words if word in COUNTED_WORDS)])
         self.commands.append((name, done.returncode == 0))
         self.log(f"exit {done.returncode}: {done.stdout.strip()} {done.stderr.strip()}")
@@ -160,7 +176,9 @@ class Operator:
 
     def _recover(self, words: list[str]) -> bool:
         if (output := self._kv([*words, "-o", "json"])) is None:
-            return False
+            # Without any verified node there is no plan, and the error has the step.
+            step = re.search(r"If you know that (\S+) is a member[^`]*`([^`]+)`", self._error)
+            return step is not None and not self.machines.all[step[1]].is_dropped and self._run({"run": step[2]})
         plan = json.loads(output)
         for step in prose.for_plan(plan) if self.reads_prose else plan["advice"]:
             if step["when"] == "are_stopped":
@@ -179,17 +197,22 @@ class Operator:
             for machine in intact:
                 machine.start()
             return False
-        for machine in absent:
-            machine.server.kill()
+        self._stop(absent)
         began = time.monotonic()
         self.log(f"$ {step['commands'][0]['run']}")
         output = self._kv([*shlex.split(step["commands"][0]["run"])[1:], "-o", "json"])
         lost = frozenset(plan.get("lost", []))
         self.ledger.acceptances.append(Acceptance(began, time.monotonic(), frozenset(plan["incomplete"]), lost))
-        if output is None:
-            return False
+        if output is not None:
+            self._note_recovery(json.loads(output), responders)
+        return output is not None
+
+    def _stop(self, machines: list) -> None:
+        for machine in machines:
+            machine.server.kill()
+
+    def _note_recovery(self, result: dict, responders: set[str]) -> None:
         self.recoveries += 1
-        result = json.loads(output)
         steps = prose.for_plan(result) if self.reads_prose else result["advice"]
         self._pending = steps + [step for step in self._pending if step["when"] == "has_backup"]
         for machine in map(self.machines.all.get, responders):
@@ -197,7 +220,6 @@ class Operator:
         for step in steps:
             if step["when"] == "can_return_as_new":
                 self.machines.all[step["nodes"][0]].is_dropped = True
-        return True
 
 
 def _steps_in_error(error: str) -> list[dict]:

@@ -8,6 +8,8 @@ from harness.configuration import CONTROLLER, node_names
 POLICIES = [(3, 2, 2)] * 4 + [(1, 1, 1), (2, 2, 1), (3, 3, 1), (5, 3, 3)]
 """Replicas, write quorum and read quorum."""
 STOP, CUT, WIPE, ROLLBACK = "stop", "cut", "wipe", "rollback"
+FAIL = "fail"
+"""The directory is deleted while the node keeps running."""
 NOW, LATE, NEVER = "now", "late", "never"
 """When the operator can use a failed machine again."""
 

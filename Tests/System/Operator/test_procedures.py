@@ -1,6 +1,7 @@
 """Incidents that the generated operator excludes, repaired as the product and the manual say."""
 
 import dataclasses
+import functools
 import json
 import os
 import pathlib
@@ -8,18 +9,20 @@ import random
 import re
 import shlex
 import shutil
+import socket
 import tempfile
 import time
 import unittest
 
 from harness.http import SECURITY, request
-from harness.processes import end_all, output
+from harness.ports import free_address, host_port
+from harness.processes import Server, end_all, output
 from harness.program import executable
-from harness.waiting import eventually
+from harness.waiting import eventually, problem_of
 from ledger import Ledger
-from machines import CLIENT_PORT, LoopbackBlock, Machines
+from machines import CLIENT_PORT, CONTROL_PORT, LoopbackBlock, Machines
 from responder import Operator
-from scenario import NEVER, NOW, ROLLBACK, STOP, WIPE, Failure, Scenario
+from scenario import FAIL, NEVER, NOW, ROLLBACK, STOP, WIPE, Failure, Scenario
 
 THREE = ("worker1", "worker2", "worker3")
 STANDARD = Scenario(THREE, THREE, True, False, True, (3, 2, 2), False, False, None)
@@ -108,7 +111,7 @@ class DroppedNodeTests(Case):
         self.restart("worker1")
         for name in ("worker2", "worker3"):
             self.restart(name)
-            self.await_status("worker1", lambda health, name=name: f"{name} continued apart" in str(health["notes"]))
+            self.await_status("worker1", lambda health, name=name: f"{name} continued apart" in str(health["reasons"]))
         for name in ("worker2", "worker3"):
             address = (self.machines.all[name].host, CLIENT_PORT)
             eventually(lambda at=address: b"left_behind" in request(at, "GET", "/readyz")[2], f"{name} stops serving")
@@ -130,6 +133,11 @@ class DroppedNodeTests(Case):
             for line in (step["text"], *(command["run"] for command in step["commands"])):
                 self.assertIn(line, text)
         self.put("third", "worker1")
+        metrics = (self.machines.all["worker1"].host, CONTROL_PORT), "GET", "/metrics"
+        self.assertIn(b"\nkv_cluster_split 1", request(*metrics)[2])
+        self.assertNotIn("--as-new", text)
+        self.kv(re.search("kv (alarm dismiss .*)", text)[1])
+        self.assertIn(b"\nkv_cluster_split 0", request(*metrics)[2])
         self.bring_back("worker1", "worker2", "worker3")
         self.assertEqual(self.kv("list -o raw").split(), ["before", "first", "third"])
         self.assertEqual(self.old_keys("worker2"), 2)
@@ -148,6 +156,24 @@ class DroppedNodeTests(Case):
         self.bring_back("worker2", "worker1")
         self.assertEqual(self.kv("list -o raw").split(), ["before", "second"])
         self.assertEqual(self.old_keys("worker1"), 2)
+
+    def test_the_operator_keeps_the_other_side_of_a_separate_controller(self):
+        self.start(is_embedded=False)
+        self.stop("worker2", "worker3")
+        self.recover("controller")
+        self.put("first", "controller")
+        self.stop("controller", "worker1")
+        self.restart("worker2", "worker3")
+        self.machines.require(f"put second x --url http://{self.machines.all['worker2'].host}:{CLIENT_PORT}")
+        self.restart("controller", "worker1")
+        health = self.await_status("controller", lambda health: "worker2, worker3 continued" in str(health["reasons"]))
+        self.stop("controller", "worker1")
+        step = next(step for step in health["advice"] if step["when"] == "keep_other")
+        Operator(self.machines, Ledger(), random.Random(0), reads_prose=False).act([step | {"when": "always"}])
+        self.recover("controller")
+        self.bring_back("controller", "worker1")
+        self.assertEqual(self.kv("list -o raw", "controller"), "second")
+        self.assertEqual(self.old_keys("worker1"), 1)
 
     def test_the_step_that_a_dropped_node_shows_works_after_it_is_stopped(self):
         self.start(configured=THREE[:1])
@@ -184,6 +210,81 @@ class PlanTests(Case):
         self.kv(re.search("to apply this plan: kv (.*)", second)[1], "controller")
         self.await_healthy("controller")
         self.assertEqual(self.kv("list -o raw", "controller"), "kept")
+
+
+class MistakeTests(Case):
+    def test_a_snapshot_rescues_what_deleted_directories_held(self):
+        self.start()
+        self.put("kept", "worker1")
+        self.machines.strike([Failure(name, FAIL, NOW, False) for name in THREE[:2]])
+        self.follow("worker3", "lacks_snapshot", *THREE[:2])
+        self.assertEqual(self.kv("snapshot get rescued.kvsnap kept"), "x")
+        self.assertIn("--accept-loss", self.kv("recover --yes", "worker3", status=1))
+        self.assertRegex(self.recover("worker3"), "worker1 +storage failed")
+        self.put("later", "worker3")
+        self.assertEqual(self.kv("list -o raw", "worker3").split(), ["kept", "later"])
+
+    def test_only_a_snapshot_from_before_a_loss_ends_the_advice(self):
+        self.start(nodes=THREE[:2], configured=THREE[:2], policy=(1, 1, 1), is_embedded=False)
+        kv = functools.partial(self.kv, through="controller")
+        for number in range(16):
+            kv(f"put k{number} x")
+        kv("snapshot save before.kvsnap")
+        self.stop("worker2")
+        lost = re.search(r"--partitions (\S+)", self.recover("controller"))[1]
+        self.assertIn("warning: this snapshot lacks", kv("snapshot save after.kvsnap"))
+        self.assertIn("lost partitions", kv("snapshot inspect after.kvsnap"))
+        self.assertIn("after their loss", kv(f"snapshot restore --partitions {lost} after.kvsnap", status=1))
+        self.assertIn("after their loss", kv("snapshot restore after.kvsnap"))
+        eventually(lambda: "snapshot.restore_end" in kv("events"), "the audit record")
+        self.assertIn("If you have a snapshot from before 20", kv("status"))
+        self.assertNotIn("has not reported", kv("status"))
+        kv(f"snapshot restore --partitions {lost} before.kvsnap")
+        self.await_status("controller", lambda health: "lost" not in health)
+        self.assertEqual(kv("count"), "16")
+
+    def test_a_replaced_node_keeps_its_settings_without_any_option(self):
+        self.start(configured=THREE[:2])
+        self.machines.require("invite worker4 --address 127.0.0.1")
+        join = [executable(), "node", "--join", "worker4.invite", "--data-dir", "worker4"]
+        redis = free_address()
+        options = shlex.split(f"--backend sqlite --weight 50 --zone rack9 --redis-listen {host_port(redis)}")
+        server = Server("worker4", join + options, f"{self.directory}/worker4.log")
+        for is_replacement in (False, True):
+            server.start()
+            self.await_status("worker1", lambda health: health["nodes"]["up"] == 4)
+            node = next(node for node in json.loads(self.kv("nodes -o json"))["nodes"] if node["name"] == "worker4")
+            self.assertEqual((node["backend"], node["weight"], node["zone"]), ("sqlite", 50, "rack9"))
+            eventually(lambda: not problem_of(lambda: socket.create_connection(redis).close()), "the Redis listener")
+            server.kill()
+            self.await_status("worker1", lambda health: health["nodes"]["up"] == 3)
+            if not is_replacement:
+                shutil.rmtree(f"{self.directory}/worker4")
+                self.machines.require("invite worker4 --replace --address 127.0.0.1")
+                server.command = join
+        pathlib.Path(self.directory, "worker4.invite").write_bytes(os.urandom(4096))
+        server.start()
+        self.await_status("worker1", lambda health: health["nodes"]["up"] == 4)
+
+    def test_all_addresses_change(self):
+        self.start(nodes=(*THREE, "worker4"), is_secured=True)
+        self.put("kept", "worker1")
+        self.stop(*THREE, "worker4")
+        old = self.machines.all["worker1"].host.removesuffix("1")
+        for name in ("cluster.json", "data/worker4/.kv/join/cluster.json", "security/worker4.hosts"):
+            file = pathlib.Path(self.directory, name)
+            file.write_text(file.read_text().replace(old, f"{old}1"))
+        for machine in self.machines.all.values():
+            machine.host, machine.server.environment = machine.host.replace(old, f"{old}1"), {}
+        self.assertIn("worker4.hosts", self.kv("security init --renew --config cluster.json"))
+        for suffix in ("crt", "key"):
+            shutil.copy(f"{self.directory}/security/worker4.{suffix}", f"{self.directory}/data/worker4/.kv/join")
+        self.restart(*THREE)
+        health = self.await_status("worker1", lambda h: "active" in h and "addresses_changed" in str(h.get("advice")))
+        step = next(step for step in health["advice"] if step["when"] == "addresses_changed")
+        Operator(self.machines, Ledger(), random.Random(0), reads_prose=False).act([step | {"when": "always"}])
+        self.await_healthy("worker4")
+        self.assertEqual(self.kv("get kept", "worker4"), "x")
 
 
 class AlarmTests(Case):

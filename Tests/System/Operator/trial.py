@@ -6,10 +6,10 @@ import time
 
 from harness.http import get_json
 from harness.waiting import eventually
-from ledger import Ledger
+from ledger import Ledger, Violation
 from machines import CLIENT_PORT, CONTROL_PORT, Machines
 from responder import Operator
-from scenario import LATE, NOW, ROLLBACK, incident
+from scenario import LATE, NOW, ROLLBACK
 from writers import Writers, create
 
 MAXIMUM_STEPS = 30
@@ -21,15 +21,11 @@ READING_TIME = 1.0
 OLD_KEYS = 48
 
 
-class Violation(Exception):
-    pass
-
-
 class Trial:
-    def __init__(self, machines: Machines, chance: random.Random, reads_prose: bool):
+    def __init__(self, machines: Machines, chance: random.Random, reads_prose: bool, kind: type[Operator]):
         self.machines, self.chance, self.log, self.scenario = machines, chance, machines.log, machines.scenario
         self.ledger = Ledger()
-        self.operator = Operator(machines, self.ledger, chance, reads_prose)
+        self.operator = kind(machines, self.ledger, chance, reads_prose)
         self.steps, self._cluster_id = 0, None
 
     def run(self) -> None:
@@ -45,6 +41,7 @@ class Trial:
                 self._strike()
                 self._repair(None)
         self._check()
+        self.operator.check()
 
     def _await_health(self) -> None:
         def is_healthy():
@@ -64,7 +61,7 @@ class Trial:
         self._await_health()
 
     def _strike(self) -> None:
-        failures = incident(self.scenario, self.machines.all, self.chance)
+        failures = self.operator.draw_incident()
         restored = [self.machines.all[failure.name] for failure in failures if failure.kind == ROLLBACK]
         for machine in restored:
             machine.copy_directory()
@@ -121,7 +118,7 @@ class Trial:
             return False
         self._cluster_id = self._cluster_id or health["cluster_id"]
         partitions, count = health["partitions"], len(self.machines.remaining_nodes)
-        is_running = all(machine.server.runs for machine in machines if machine.available == NOW)
+        is_running = all(m.server.runs and not m.has_failed_storage for m in machines if m.available == NOW)
         return is_running and health["nodes"]["up"] == count and partitions["ok"] == partitions["total"]
 
     def _check(self) -> None:
