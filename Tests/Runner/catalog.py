@@ -150,7 +150,7 @@ SYSTEM = [
     system("credentials", "Joining", only="test_credentials.py"),
     system("policies", "Policies"),
     system("rollback", "Rollback"),
-    Program(name="operator", groups="system", line="Tests/System/Operator/run 1,5,81,86"),
+    Program(name="operator", groups="system", line="Tests/System/Operator/run 1,5,81,86,1008,1012"),
     system("monitoring", "Monitoring"),
     system("packages", "Packages"),
     system("surroundings", "Surroundings"),

@@ -2,7 +2,7 @@ import KVController
 import KVDocuments
 import KVSnapshot
 
-/// The partitions that a recovery has lost, and that no operator has restored. A later snapshot looks complete, but cannot
+/// The partitions that a recovery has lost, and that are not restored. A later snapshot looks complete, but cannot
 /// bring their keys back.
 struct PartitionLoss {
     private static let timeout = Duration.seconds(2)
