@@ -20,8 +20,11 @@ enum SecretFile {
     /// unless all can be opened. None is truncated first, so each keeps its block on a full disk. Durable on return.
     /// - Parameter files: files in one directory. `mode` applies to one that does not exist yet.
     static func overwrite(_ files: [(path: String, text: String, mode: mode_t)]) throws(SecurityError) {
+        let newPaths: [String] = files.map(\.path).filter { access($0, F_OK) != 0 }
         func failure(_ path: String) -> SecurityError {
-            SecurityError(path: path, "cannot be written: \(String(cString: strerror(errno)))")
+            // The next run would take an incomplete file for an existing credential.
+            defer { for path in newPaths { unlink(path) } }
+            return SecurityError(path: path, "cannot be written: \(String(cString: strerror(errno)))")
         }
         var descriptors: [Int32] = []
         defer { for descriptor in descriptors { close(descriptor) } }

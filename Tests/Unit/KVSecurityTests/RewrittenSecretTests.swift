@@ -34,6 +34,16 @@ import Testing
         }
     }
 
+    @Test func `a failed write leaves no new file`() throws {
+        try withDirectory { (directory: SecurityDirectory) throws in
+            try #require(symlink("/dev/full", "\(directory.path)/full") == 0)
+            #expect(throws: SecurityError.self) {
+                try SecretFile.overwrite(["ca.key", "full", "ca.crt"].map { ("\(directory.path)/\($0)", "text", 0o600) })
+            }
+            #expect(try FileManager.default.contentsOfDirectory(atPath: directory.path) == ["full"])
+        }
+    }
+
     @Test func `a failed reload is reported until one succeeds`() throws {
         try withDirectory { (directory: SecurityDirectory) throws in
             let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
