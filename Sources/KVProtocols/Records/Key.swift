@@ -5,6 +5,8 @@
 public struct Key: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// The maximum key length in bytes. LMDB's limit is 511 bytes, which must also fit any prefix that a backend adds.
     public static let maximumLength = 480
+    /// The highest possible key.
+    package static let last = Key(unchecked: Array(String(repeating: "\u{10FFFF}", count: maximumLength / 4).utf8))
 
     public let bytes: [UInt8]
     /// A hash of the bytes, cached because a key passes through many hash tables. A client can construct two keys with

@@ -12,7 +12,6 @@ struct PrefixEndpoint {
     /// The cursor before the first key: a NUL, which no key contains. It is not the empty string, because many clients
     /// would mistake an empty cursor for the end of the keys.
     private static let startCursor = Base64.encodeURLSafe([0])
-    private static let lastKey = String(repeating: "\u{10FFFF}", count: Key.maximumLength / 4)
     private static let commonParameters = ["prefix", "cursor", "timeout", "node"]
 
     let service: KeyService
@@ -47,7 +46,7 @@ struct PrefixEndpoint {
         try query.checkNode(service)
         let (after, pass) = try Self.decodeCursor(query)
         // No key follows this cursor. With it, the CLI announces a new delete that it then makes key by key.
-        if after?.description == Self.lastKey { request.audit?.hasCursor = false }
+        if after == .last { request.audit?.hasCursor = false }
         let (progress, failure) = try await service.countOrDelete(
             query.bytes("prefix") ?? [], range: try KeysEndpoint.range(query), after: after, pass: pass, action,
             timeout: try query.timeout(),

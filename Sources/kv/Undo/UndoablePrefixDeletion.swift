@@ -6,8 +6,6 @@ import KVProtocols
 /// would also remove values that were written after they were read.
 struct UndoablePrefixDeletion {
     private static let batchSize = 2_000
-    /// The highest possible key.
-    private static let lastKey = String(repeating: "\u{10FFFF}", count: Key.maximumLength / 4)
 
     private let recorder: UndoRecorder
     private let prefix: String
@@ -50,7 +48,7 @@ struct UndoablePrefixDeletion {
             if !exchange(&isDeleting, with: true) {
                 // No key follows the last, so this only checks the permission and adds the usual audit record.
                 _ = try await PrefixRequest(reader: recorder.reader, prefix: prefix).delete(
-                    all: prefix.isEmpty, dryRun: false, after: Self.lastKey)
+                    all: prefix.isEmpty, dryRun: false, after: Key.last.description)
             }
             let changedKeys: [String] = try await delete(entries, from: store)
             entries = try await RestoreTarget.mapConcurrently(changedKeys) { try await store.get($0) }.compactMap(

@@ -205,6 +205,12 @@ class UndoTests(UndoCase):
                 self.kv(line)
                 self.assertRegex(self.notes, "cannot be undone: .*Redis")
                 self.assertEqual(redis.call("LLEN", "list"), 0)
+            redis.call("RPUSH", "list", *range(3000))
+            self.kv("snapshot save a.kvsnap")
+            redis.call("DEL", "list")
+            self.kv("snapshot restore --key {redis}0/list a.kvsnap", status=1)
+            self.assertIn("restore the whole prefix", self.notes)
+            self.assertEqual(redis.call("EXISTS", "list"), 0)
 
     def test_deletes_work_on_a_full_disk_and_beyond_the_size_limit(self):
         disk = pathlib.Path(self.folder, "disk")
