@@ -49,7 +49,7 @@ struct DataQuarantine {
         for copy in copies.sorted(by: { $0.date < $1.date }).dropLast(Self.maximumCopies - 1) {
             let files: BackendFiles = try backendFiles()
             let unproven = try ForeignEntries(in: copy.path, backendFiles: files.isUnknown ? .named([]) : files)
-            if let name = unproven.names.first ?? unproven.nestedPaths.first {
+            if let name = try unproven.names.first ?? unproven.unprovenPaths().first {
                 logger.warning(
                     "kept corrupt data from an earlier incident, because it may include your own files",
                     metadata: ["folder": "\(copy.path)", "file": "\(name)"])

@@ -89,7 +89,7 @@ final class ForeignFileNotes: Sendable {
             }
         } else {
             let entries = try ForeignEntries(in: path, backendFiles: setup.storedBackendFiles())
-            for name in entries.names + entries.nestedPaths where !name.hasPrefix(".") { foreign.add(name) }
+            for name in try entries.names + entries.nestedPaths() where !name.hasPrefix(".") { foreign.add(name) }
         }
         let displacedPath: String = "\(path)/\(BackendFiles.displacedDirectoryName)"
         return [

@@ -130,20 +130,23 @@ final class FileDirectories: Sendable {
 
     /// The verified record of a key; `nil` when the file is missing.
     func readRecord(_ location: KeyIndex.Location, _ key: Key) throws(StorageError) -> Record? {
-        try withFile(location, key) { file throws(StorageError) in
-            let header = try FileDirectories.readHeader(of: file, location)
-            // A corrupt length must not cause an allocation of gigabytes.
-            guard header.valueLength <= FileDirectories.maximumValueLength else {
-                throw FileDirectories.corruptionError("")
-            }
-            // Reads one byte more than expected, to detect a longer file without querying its length.
-            guard let value = try file.read(header.valueLength, bufferSize: header.valueLength + 1) else {
-                throw FileDirectories.corruptionError("")
-            }
-            let record = header.record(value: value)
-            guard record.isIntact(for: key) else { throw FileDirectories.corruptionError("") }
-            return record
+        try withFile(location, key) { file throws(StorageError) in try Self.readRecord(from: file, location, key) }
+    }
+
+    /// - Throws: `.damaged` if the file does not hold a record of this key.
+    static func readRecord(from file: borrowing OpenFile, _ location: KeyIndex.Location, _ key: Key)
+        throws(StorageError) -> Record
+    {
+        let header = try readHeader(of: file, location)
+        // A corrupt length must not cause an allocation of gigabytes.
+        guard header.valueLength <= maximumValueLength else { throw corruptionError("") }
+        // Reads one byte more than expected, to detect a longer file without querying its length.
+        guard let value = try file.read(header.valueLength, bufferSize: header.valueLength + 1) else {
+            throw corruptionError("")
         }
+        let record = header.record(value: value)
+        guard record.isIntact(for: key) else { throw corruptionError("") }
+        return record
     }
 
     /// Runs `body` with a key's open file, and adds the file's path to its errors; `nil` when there is no file.

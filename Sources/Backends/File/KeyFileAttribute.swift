@@ -36,6 +36,30 @@ struct AttributeRecognizer: KeyFileRecognizer {
         return try KeyFileAttribute.header.isSet(on: "\(directory)/\(name)") == true
     }
 
+    func unverifiedRecords(in directory: String) throws(StorageError) -> [String] {
+        let values = try OpenDirectory(opening: directory)
+        var names: [String] = []
+        _ = try values.forEachFile { name throws(StorageError) in
+            if try isRecord(name, in: directory), try !isIntact(name, in: values) { names.append(name) }
+        }
+        return names
+    }
+
+    private func isIntact(_ name: String, in directory: OpenDirectory) throws(StorageError) -> Bool {
+        guard let file = try directory.openFile(name) else { return true }
+        let key: Key? =
+            try FileName.isHashed(name)
+            ? file.attribute(OpenFile.keyAttribute, limit: Key.maximumLength).map { Key(unchecked: $0) }
+            : FileName.key(of: name)
+        guard let key, FileName.name(of: key) == name else { return false }
+        do throws(StorageError) {
+            _ = try FileDirectories.readRecord(from: file, .value, key)
+            return true
+        } catch  where error.code == .damaged {
+            return false
+        }
+    }
+
     func hasLostAttributes(_ directory: String) throws(StorageError) -> Bool {
         try KeyFileAttribute.marker.isSet(on: "\(directory)/\(FileDirectories.hiddenDirectoryNames[0])") == false
     }

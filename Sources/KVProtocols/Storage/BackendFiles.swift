@@ -28,6 +28,8 @@ package enum BackendFiles: Sendable {
 /// Recognizes the files of a backend with one file per key, without opening the backend.
 package protocol KeyFileRecognizer: Sendable {
     func isRecord(_ name: String, in directory: String) throws(StorageError) -> Bool
+    /// The names of the files that have a record's header, but not its checksum. Reads all values.
+    func unverifiedRecords(in directory: String) throws(StorageError) -> [String]
     /// Whether the directory was copied in a way that makes its records unrecognizable.
     func hasLostAttributes(_ directory: String) throws(StorageError) -> Bool
 }

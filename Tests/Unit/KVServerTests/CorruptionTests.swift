@@ -1,4 +1,5 @@
 import Foundation
+import KVBackends
 import KVPluginBackend
 import KVProtocols
 import Logging
@@ -113,6 +114,41 @@ private func monitored(in path: String) throws -> MonitoredBackend {
         }
         #expect(!FileManager.default.fileExists(atPath: "\(path)/rocksdb"))
         #expect((try? FileManager.default.contentsOfDirectory(atPath: "\(path)/rocksdb-other-files-1")) ?? [] == kept)
+    }
+
+    @Test(arguments: [false, true])
+    func `a copy of a key's file is not deleted with its store`(hasCopy: Bool) throws {
+        let path = directory(UUID().uuidString)
+        defer { try? FileManager.default.removeItem(atPath: path) }
+        let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
+        let factory = try #require(BackendRegistry.standard.first { $0.type == "file" })
+        let keys = try ["short", "copied", String(repeating: "long", count: 100)].map { try Key($0) }
+        func fill() throws -> DataDirectory {
+            let data = try DataDirectory(path: path, backendType: "file")
+            let backend = try factory.open(BackendContext(path: path, partitions: 1))
+            let version = Version(ballot: Ballot(counter: 1, node: NodeID(1)), sequence: 1)
+            try backend.apply(keys.map { .put(PartitionID(0), $0, Record(key: $0, version: version, value: [7])) })
+            try backend.close()
+            // Like `cp -a`, this gives a record's attributes to a file with another name.
+            if hasCopy { try FileManager.default.moveItem(atPath: "\(path)/copied", toPath: "\(path)/mine") }
+            return data
+        }
+        for _ in 1...5 {
+            try fill().release()
+            try DataQuarantine(path: path, logger: logger, backendFiles: { factory.files }).moveData(reason: "test")
+        }
+        #expect(try CorruptionMarker(dataDirectory: path).quarantinedDirectories().count == (hasCopy ? 5 : 3))
+
+        let data = try fill()
+        defer { data.release() }
+        try data.switchLocation(toBackend: "lmdb")
+        try data.removeLeftovers { _ in
+            DataDirectory.Leftover(files: factory.files) { () throws(StorageError) in
+                throw StorageError(.damaged, "test")
+            }
+        }
+        let visible = try FileManager.default.contentsOfDirectory(atPath: path).filter { !$0.hasPrefix(".") }
+        #expect(visible == (hasCopy ? ["mine"] : []))
     }
 
     @Test func `a corrupt copy with a file of unknown origin is never deleted`() throws {

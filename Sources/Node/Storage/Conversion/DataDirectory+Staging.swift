@@ -102,9 +102,9 @@ extension DataDirectory {
     }
 
     private func removeFiles(_ files: BackendFiles) throws(StorageError) {
-        let kept = Set(try ForeignEntries(in: path, backendFiles: files, disk).nestedPaths)
+        let kept = Set(try ForeignEntries(in: path, backendFiles: files, disk).unprovenPaths())
         let names: [String] = try disk.entryNames(in: path)
-        for name in names where try files.includes(name, in: path) {
+        for name in names where try files.includes(name, in: path) && !kept.contains(name) {
             guard kept.contains(where: { $0.hasPrefix("\(name)/") }) else {
                 try removeTree("\(path)/\(name)")
                 continue

@@ -5,9 +5,9 @@ import KVProtocols
 /// another node's directory. Maintenance never moves or deletes them.
 package struct ForeignEntries {
     package let names: [String]
-    /// The relative paths of foreign entries inside the backend's own subdirectories, with which they can move.
-    package let nestedPaths: [String]
     private let path: String
+    private let files: BackendFiles
+    private let disk: any StorageDisk
 
     /// - Parameter files: the files of the directory's backend.
     package init(in path: String, backendFiles files: BackendFiles) throws(StorageError) {
@@ -16,6 +16,8 @@ package struct ForeignEntries {
 
     init(in path: String, backendFiles files: BackendFiles, _ disk: any StorageDisk) throws(StorageError) {
         self.path = path
+        self.files = files
+        self.disk = disk
         let candidates = try disk.entryNames(in: path).filter {
             DataDirectory.mayBelongToBackend($0) && !$0.hasPrefix(".backend")
         }
@@ -24,14 +26,24 @@ package struct ForeignEntries {
             if !files.isUnknown || Self.isCertainlyForeign(name, in: path) { names.append(name) }
         }
         self.names = names.sorted()
-        var nestedPaths: [String] = []
-        if case .named(let directories, let foreignChildren?) = files {
-            for name in directories.intersection(candidates) where !Self.isFile(name, in: path) {
-                let directory: String = "\(path)/\(name)"
-                nestedPaths += foreignChildren(try disk.entryNames(in: directory), directory).map { "\(name)/\($0)" }
-            }
+    }
+
+    /// Returns the relative paths of foreign entries inside the backend's own subdirectories, with which they can move.
+    package func nestedPaths() throws(StorageError) -> [String] {
+        guard case .named(let directories, let foreignChildren?) = files else { return [] }
+        var paths: [String] = []
+        for name in directories.intersection(try disk.entryNames(in: path)) where !Self.isFile(name, in: path) {
+            let directory: String = "\(path)/\(name)"
+            paths += foreignChildren(try disk.entryNames(in: directory), directory).map { "\(name)/\($0)" }
         }
-        self.nestedPaths = nestedPaths.sorted()
+        return paths.sorted()
+    }
+
+    /// Returns the relative paths that must be kept when the backend's files are deleted, in addition to `names`. Reads
+    /// every value of a backend with a file per key, because a user's copy of a key has a valid header.
+    package func unprovenPaths() throws(StorageError) -> [String] {
+        guard case .onePerKey(let recognizer) = files else { return try nestedPaths() }
+        return try recognizer.unverifiedRecords(in: path).sorted()
     }
 
     /// Returns the entries that stay in place when the data is moved aside. If a copy has dropped all attributes, keys
