@@ -38,7 +38,8 @@ import Testing
         try withDirectory { (directory: SecurityDirectory) throws in
             try #require(symlink("/dev/full", "\(directory.path)/full") == 0)
             #expect(throws: SecurityError.self) {
-                try SecretFile.overwrite(["ca.key", "full", "ca.crt"].map { ("\(directory.path)/\($0)", "text", 0o600) })
+                try SecretFile.overwrite(
+                    ["ca.key", "full", "ca.crt"].map { ("\(directory.path)/\($0)", "text", 0o600) })
             }
             #expect(try FileManager.default.contentsOfDirectory(atPath: directory.path) == ["full"])
         }
