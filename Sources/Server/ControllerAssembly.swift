@@ -27,6 +27,13 @@ extension ControllerSettings {
     }
 }
 
+extension AcceptedHosts {
+    init(of cluster: ClusterConfiguration) {
+        self.init(cluster.acceptedHosts)
+        origins = Set(cluster.allowedOrigins)
+    }
+}
+
 extension ClusterConfiguration {
     func makeControlServer(
         _ service: any ControllerService, on address: NetworkAddress, _ security: ServerSecurity,
@@ -35,7 +42,7 @@ extension ClusterConfiguration {
         ControllerHTTPServer(
             service: service, host: address.host, port: address.port,
             limits: budget.httpLimits(keepAlive: nodes.map(\.limits.keepAlive).max() ?? .seconds(120), logger: logger),
-            hosts: AcceptedHosts(acceptedHosts), security: security,
+            hosts: AcceptedHosts(of: self), security: security,
             maximumBodyLength: nodes.map(\.limits.maxBodyBytes).max() ?? 0,
             maximumRedisValueLength: nodes.map(\.limits.maxRedisValueBytes).max() ?? 0,
             maximumStreams: budget.maximumForwardedStreams(configured: nodes.map(\.limits.maxStreams)),

@@ -78,6 +78,7 @@ package struct ControllerProcess {
         let tokenSynchronizer = ControllerTokenSync(controller: controller, security: security, logger: logger)
         let notes = HostNotes(
             listening: [configuration.listen], advertised: [configuration.advertise],
+            paths: [configuration.backend.path, configuration.backend.library, cluster.securityDirectory],
             certificates: security.certificates,
             foreignFiles: ForeignFileNotes(setup: setup, changer: changer, directory: directory), logger: logger)
         try await ServerProcess.withEventLoops(ServerProcess.httpThreadCount) { loops in

@@ -13,6 +13,7 @@ struct EnrollmentReporter: HeartbeatContributor {
     private let peers: KnownPeers
     private let clusterID: SavedIdentifier<UInt64>
     private let nodeName: SavedIdentifier<String>
+    private let clusterName: SavedIdentifier<String>
     /// The node names in the configuration, and its controller settings as JSON.
     private let configured: (nodes: Set<String>, settings: String)
     private let logger: Logger
@@ -28,6 +29,7 @@ struct EnrollmentReporter: HeartbeatContributor {
         peers = KnownPeers(dataDirectory: dataDirectory)
         clusterID = SavedIdentifier(clusterIDIn: dataDirectory)
         nodeName = SavedIdentifier(nodeNameIn: dataDirectory)
+        clusterName = SavedIdentifier(clusterNameIn: dataDirectory)
         configured = (Set(cluster.nodes.map(\.name)), try ControllerSettings(cluster).sharedSettingsJSON())
     }
 
@@ -62,9 +64,11 @@ struct EnrollmentReporter: HeartbeatContributor {
         if reply.verdict == .welcome, reply.isRelay != true, reply.fence == nil { access?.endSuspensions() }
         if reply.audited == true, let batch = heartbeat.audit { audit.removeDelivered(batch) }
         do {
-            if let map = reply.map { try peers.saveIfChanged(map, configuredNames: configured.nodes) }
+            guard let map = reply.map else { return }
+            try peers.saveIfChanged(map, configuredNames: configured.nodes)
+            if reply.verdict == .welcome { try clusterName.saveIfChanged(map.name) }
         } catch {
-            logger.warning("failed to save the peers' addresses", metadata: ["error": "\(error)"])
+            logger.warning("failed to save the peers' addresses or the cluster's name", metadata: ["error": "\(error)"])
         }
     }
 }

@@ -48,6 +48,10 @@ extension MonitoredBackend: HeartbeatContributor {
     }
 }
 
+extension RequestSizeLimits: HeartbeatContributor {
+    func fill(_ heartbeat: inout Heartbeat) { heartbeat.limits = self }
+}
+
 /// Reports the backend's conversions and compactions, and forwards the controller's compaction requests to `changer`.
 struct BackendChangeReporter: HeartbeatContributor {
     let changer: BackendChanger

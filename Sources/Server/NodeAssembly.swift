@@ -274,7 +274,7 @@ package struct NodeAssembly: Service {
                 cluster, dataDirectory: configuration.backend.path, access: security.access, audit: security.audit,
                 logger: logger),
             CredentialReporter(certificates: security.certificates, access: security.access),
-            controlPlane.hostNotes,
+            controlPlane.hostNotes, configuration.limits.requestSizes,
         ]
         if configuration.control != nil || owner.hostApplication != nil {
             contributors.append(controlPlane.rolloutGate)
@@ -291,6 +291,7 @@ package struct NodeAssembly: Service {
             listening: [configuration.listen, configuration.peerListen, configuration.control?.listen],
             advertised: [configuration.advertise, configuration.control?.advertise]
                 + configuration.redis.map(\.advertise),
+            paths: [configuration.backend.path, configuration.backend.library, cluster.securityDirectory],
             certificates: security.certificates, foreignFiles: storage.foreignFiles, logger: logger)
     }
 
@@ -339,7 +340,7 @@ package struct NodeAssembly: Service {
             sharing: service, host: configuration.listen.host, port: configuration.listen.port,
             limits: budget.httpLimits(
                 keepAlive: configuration.limits.keepAlive, watches: maximumWatches, logger: logger),
-            hosts: AcceptedHosts(cluster.acceptedHosts), security: security,
+            hosts: AcceptedHosts(of: cluster), security: security,
             maximumBodyLength: configuration.limits.maxBodyBytes,
             controllerURL: configuration.control?.publicURL ?? cluster.consoleURLs[0],
             eventLoopGroup: loops, logger: logger,

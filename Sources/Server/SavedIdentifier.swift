@@ -3,14 +3,15 @@ import KVProtocols
 import KVSystem
 import Synchronization
 
-/// A file in the data directory that holds a copy of the cluster ID or of the node's name. The copy is readable while
-/// the backend is closed, corrupt or being replaced.
+/// A file in the data directory that holds a copy of the cluster's ID or name, or of the node's name. The copy is
+/// readable while the backend is closed, corrupt or being replaced.
 package final class SavedIdentifier<Value: LosslessStringConvertible & Equatable & Sendable>: Sendable {
     private let path: String
     private let lastAttemptedValue = Mutex<Value?>(nil)
 
     package init(clusterIDIn dataDirectory: String) where Value == UInt64 { path = "\(dataDirectory)/.kv/cluster-id" }
     package init(nodeNameIn dataDirectory: String) where Value == String { path = "\(dataDirectory)/.kv/node-name" }
+    package init(clusterNameIn directory: String) where Value == String { path = "\(directory)/.kv/cluster-name" }
 
     /// Returns the saved value; `nil` if the file is corrupt, or missing as in a directory of an older release.
     package func read() -> Value? {

@@ -26,6 +26,7 @@ package struct BackendCheck {
             for server in [draft.controller].compactMap({ $0 }) + draft.nodes.map(\.server) {
                 check.check(server, allowsVolatile: draft.allowVolatileStorage?.value ?? true)
             }
+            ConfigurationWarnings.check(draft, &check.warnings)
             return check.errors.problems
         }
         let warnings = check.warnings.problems

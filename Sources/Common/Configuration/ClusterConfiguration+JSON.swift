@@ -10,19 +10,24 @@ extension ClusterConfiguration {
         JSONNode.Value.members([
             ("cluster", clusterJSON),
             ("controller", controller?.jsonValue(backends) ?? .members([("embedded", .boolean(true))])),
-            ("nodes", .list(nodes.map { $0.jsonValue(backends) })),
+            ("nodes", .list(nodes.map { $0.jsonValue(backends, sharedLimits: sharedLimits) })),
         ]).printed() + "\n"
     }
 
-    private var clusterJSON: JSONNode.Value { clusterJSON(allowingBootstrap: allowBootstrap) }
+    private var clusterJSON: JSONNode.Value { clusterJSON(allowingBootstrap: allowBootstrap, limits: sharedLimits) }
 
-    /// The `cluster` section, with the given value in place of the configured `allow_bootstrap`.
-    func clusterJSON(allowingBootstrap allowBootstrap: Bool) -> JSONNode.Value {
+    /// The `cluster` section, with the given values in place of the configured `allow_bootstrap` and `limits`.
+    func clusterJSON(allowingBootstrap allowBootstrap: Bool, limits: [String: Int]) -> JSONNode.Value {
         let security = securityDirectory.map { [("security_folder", JSONNode.Value.string($0))] } ?? []
         // Omit newer settings that have their default values, because joining nodes inherit this object, and older
         // releases reject unknown keys.
         let bootstrap: [(String, JSONNode.Value)] = allowBootstrap ? [] : [("allow_bootstrap", .boolean(false))]
         let isolation: [(String, JSONNode.Value)] = isolateZones ? [("isolate_zones", .boolean(true))] : []
+        var optional: [(String, JSONNode.Value)] = security + bootstrap + isolation
+        if !allowedOrigins.isEmpty { optional.append(("allowed_origins", .list(allowedOrigins.map { .string($0) }))) }
+        if !limits.isEmpty {
+            optional.append(("limits", .members(limits.sorted { $0.key < $1.key }.map { ($0.key, .int($0.value)) })))
+        }
         return .members(
             [
                 ("name", .string(name)),
@@ -42,7 +47,7 @@ extension ClusterConfiguration {
                 ("allow_volatile_storage", .boolean(allowVolatileStorage)),
                 ("verify_reads", .boolean(verifyReads)),
                 ("hosts", .list(hosts.map { .string($0) })),
-            ] + security + bootstrap + isolation)
+            ] + optional)
     }
 }
 
@@ -59,7 +64,7 @@ extension ControllerConfiguration {
 }
 
 extension NodeConfiguration {
-    fileprivate func jsonValue(_ backends: [BackendFactory]) -> JSONNode.Value {
+    fileprivate func jsonValue(_ backends: [BackendFactory], sharedLimits shared: [String: Int]) -> JSONNode.Value {
         var members: [(String, JSONNode.Value)] = [
             ("name", .string(name)),
             ("listen", .string(listen.description)),
@@ -79,7 +84,8 @@ extension NodeConfiguration {
         if !zone.isEmpty { members.append(("zone", .string(zone))) }
         if let httpThreads { members.append(("http_threads", .int(httpThreads))) }
         members += [
-            ("weight", .integer(Int64(weight))), ("backend", backend.jsonValue(backends)), ("limits", limits.jsonValue),
+            ("weight", .integer(Int64(weight))), ("backend", backend.jsonValue(backends)),
+            ("limits", limits.jsonValue(inheritsStreams: shared["max_streams"] != nil)),
             ("log", log.jsonValue),
         ]
         return .members(members)
@@ -125,7 +131,8 @@ extension BackendConfiguration {
 }
 
 extension LimitsConfiguration {
-    fileprivate var jsonValue: JSONNode.Value {
+    /// - Parameter inheritsStreams: whether `cluster.limits` replaces the default of `max_streams`.
+    fileprivate func jsonValue(inheritsStreams: Bool) -> JSONNode.Value {
         var members: [(String, JSONNode.Value)] = [
             ("max_value_bytes", .int(maxValueBytes)),
             ("max_redis_value_bytes", .int(maxRedisValueBytes)),
@@ -140,7 +147,7 @@ extension LimitsConfiguration {
             ("redis_script_timeout_ms", .milliseconds(redisScriptTimeout)),
         ]
         // Omit the default value, because releases before 0.5.0 reject that value as too large.
-        if maxStreams != Self.defaultMaxStreams { members.append(("max_streams", .int(maxStreams))) }
+        if maxStreams != Self.defaultMaxStreams || inheritsStreams { members.append(("max_streams", .int(maxStreams))) }
         if let memoryBytes { members.append(("memory_bytes", .int(memoryBytes))) }
         return .members(members)
     }

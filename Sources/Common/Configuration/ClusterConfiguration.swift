@@ -39,6 +39,10 @@ public struct ClusterConfiguration: Hashable, Sendable {
     /// Additional host names that clients use to reach this cluster, such as a proxy's name. The hosts of the
     /// configured addresses need not be listed. The names are in lowercase and have no port. Empty by default.
     public let hosts: [String]
+    /// The origins of web pages that may use the API, in the form in which browsers send them.
+    package let allowedOrigins: [String]
+    /// The settings of `cluster.limits`. Each node's `limits` already includes them.
+    let sharedLimits: [String: Int]
     /// The separate controller process; `nil` if the controller is embedded in the nodes.
     public let controller: ControllerConfiguration?
     /// The nodes in the order of the file: at least one, with unique names.
@@ -49,7 +53,7 @@ public struct ClusterConfiguration: Hashable, Sendable {
     public var acceptedHosts: [String] {
         let listeners = [controller?.listen] + nodes.map(\.control?.listen)
         let addresses = listeners.compactMap { $0 } + controlAddresses + nodes.flatMap { [$0.listen, $0.advertise] }
-        let urls = consoleURLs + nodes.map(\.publicURL)
+        let urls = consoleURLs + nodes.map(\.publicURL) + allowedOrigins
         return hosts + addresses.map(\.host) + urls.compactMap(NetworkAddress.host(ofURL:))
     }
 

@@ -17,6 +17,10 @@ struct ClusterDraft {
     private var allowBootstrap: Located<Bool>?
     private(set) var isolateZones: Located<Bool>?
     private(set) var hosts: [String]?
+    private var allowedOrigins: [String]?
+    /// `cluster.limits`, which each node's `limits` inherit.
+    private var limitFields: Fields?
+    private var sharedLimits: [String: Int] = [:]
     /// The separate controller process; also `nil` if the controller is embedded.
     private(set) var controller: ServerDraft?
     private var hasEmbeddedController = false
@@ -28,7 +32,7 @@ struct ClusterDraft {
     static let clusterKeys = [
         "name", "partitions", "replication", "heartbeat_ms", "fail_after_ms", "replace_after_ms", "bootstrap_wait_ms",
         "security_folder", "allow_insecure_network", "allow_volatile_storage", "verify_reads", "hosts",
-        "allow_bootstrap", "isolate_zones",
+        "allow_bootstrap", "isolate_zones", "allowed_origins", "limits",
     ]
     static let controllerKeys = ["embedded"] + ServerDraft.keys
     static let replicationKeys = ["replicas", "write_quorum", "read_quorum"]
@@ -55,7 +59,7 @@ struct ClusterDraft {
                     "is required with an embedded controller; specify the HOST:PORT for the console and the admin API",
                     at: fields.origin)
             }
-            nodes.append(NodeDraft(fields, scheme: scheme, factories: factories, &problems))
+            nodes.append(NodeDraft(fields, scheme: scheme, limits: limitFields, factories: factories, &problems))
         }
     }
 
@@ -63,7 +67,7 @@ struct ClusterDraft {
     var configuration: ClusterConfiguration? {
         guard let name, let partitions, let policy, let heartbeat, let failAfter, let replaceAfter, let bootstrapWait,
             let allowInsecureNetwork, let allowVolatileStorage, let verifyReads, let allowBootstrap, let isolateZones,
-            let hosts,
+            let hosts, let allowedOrigins,
             hasEmbeddedController || controller?.controllerConfiguration != nil
         else { return nil }
         let nodes = nodes.compactMap(\.value)
@@ -74,7 +78,8 @@ struct ClusterDraft {
             bootstrapWait: .milliseconds(bootstrapWait.value), allowInsecureNetwork: allowInsecureNetwork.value,
             securityDirectory: securityDirectory?.value, allowVolatileStorage: allowVolatileStorage.value,
             verifyReads: verifyReads.value, allowBootstrap: allowBootstrap.value, isolateZones: isolateZones.value,
-            hosts: hosts, controller: controller?.controllerConfiguration, nodes: nodes)
+            hosts: hosts, allowedOrigins: allowedOrigins, sharedLimits: sharedLimits,
+            controller: controller?.controllerConfiguration, nodes: nodes)
     }
 
     private mutating func readController(_ root: Fields, factories: [BackendFactory], _ problems: inout ProblemLog) {
@@ -132,7 +137,17 @@ struct ClusterDraft {
         verifyReads = fields.boolean("verify_reads", default: true, &problems)
         allowBootstrap = fields.boolean("allow_bootstrap", default: true, &problems)
         isolateZones = fields.boolean("isolate_zones", default: false, &problems)
-        hosts = ClusterDraft.readHosts(fields, &problems)
+        hosts = Self.readList("hosts", of: "a host name without a port, such as kv.example.com", fields, &problems) {
+            NetworkAddress.isHostName($0) ? $0 : nil
+        }
+        allowedOrigins = Self.readList(
+            "allowed_origins", of: "an origin without a path or a wildcard, such as https://kv.example.com", fields,
+            &problems, Self.origin(ofURL:))
+        limitFields = fields.object("limits", knownNames: NodeDraft.limitKeys, &problems)
+        // Each node checks the ranges of the limits that it inherits.
+        for name in limitFields?.names ?? [] where NodeDraft.limitKeys.contains(name) {
+            sharedLimits[name] = limitFields?.integer(name, in: Int.min...Int.max, default: 0, &problems)?.value
+        }
     }
 
     /// Reads the replication policy. The default is three replicas with majority quorums, even if the file has fewer
@@ -164,10 +179,14 @@ struct ClusterDraft {
         }
     }
 
-    /// Reads `hosts`. Returns an empty array if the field is absent, and `nil` if a problem was reported.
-    private static func readHosts(_ fields: Fields, _ problems: inout ProblemLog) -> [String]? {
-        guard let node = fields.jsonNode("hosts") else { return [] }
-        let path = fields.path(of: "hosts")
+    /// Reads a list of strings, each of which `parse` receives in lowercase. Returns an empty array if the field is
+    /// absent, and `nil` if a problem was reported.
+    private static func readList(
+        _ name: String, of expected: String, _ fields: Fields, _ problems: inout ProblemLog,
+        _ parse: (String) -> String?
+    ) -> [String]? {
+        guard let node = fields.jsonNode(name) else { return [] }
+        let path = fields.path(of: name)
         guard case .array(let list) = node.value else {
             problems.report(path, "expected an array, found \(node.typeDescription)", at: node.origin)
             return nil
@@ -176,17 +195,22 @@ struct ClusterDraft {
             problems.report(path, "expected at most \(maximumHosts) names, found \(list.count)", at: node.origin)
             return nil
         }
-        var hosts: [String] = []
+        var values: [String] = []
         for (index, element) in list.enumerated() {
-            guard case .string(let text) = element.value, NetworkAddress.isHostName(text.lowercased()) else {
-                problems.report(
-                    "\(path)[\(index)]", "expected a host name without a port, such as kv.example.com",
-                    at: element.origin)
+            guard case .string(let text) = element.value, let value = parse(text.lowercased()) else {
+                problems.report("\(path)[\(index)]", "expected \(expected)", at: element.origin)
                 continue
             }
-            hosts.append(text.lowercased())
+            values.append(value)
         }
-        return hosts.count == list.count ? hosts : nil
+        return values.count == list.count ? values : nil
+    }
+
+    /// Browsers omit the default port from an origin.
+    private static func origin(ofURL text: String) -> String? {
+        guard let url = ServerDraft.normalizedURL(text) else { return nil }
+        let defaultPort: String = url.hasPrefix("https:") ? ":443" : ":80"
+        return url.hasSuffix(defaultPort) ? String(url.dropLast(defaultPort.count)) : url
     }
 
     /// Reads the required `name`. The name must be a valid DNS label, so that it can also name a container or machine.

@@ -60,7 +60,10 @@ struct ProblemLog {
         if case .override = origin, problems.contains(where: { $0.origin == origin && $0.message == message }) {
             return
         }
-        problems.append(ConfigurationProblem(path: path, message: message, origin: origin))
+        let problem = ConfigurationProblem(path: path, message: message, origin: origin)
+        // Every node checks the limits that it inherits.
+        if path.hasPrefix("$.cluster.limits."), problems.contains(problem) { return }
+        problems.append(problem)
     }
 
     mutating func report(_ located: Located<some Any>, _ message: String) {

@@ -15,6 +15,8 @@ struct Fields {
     let path: String
     let origin: Origin
     private var members: [String: JSONNode] = [:]
+    /// The locations of the fields that come from another object.
+    private var inheritedPaths: [String: String] = [:]
 
     /// Represents an absent object, in which every field is absent.
     init(absentAt path: String, origin: Origin) {
@@ -46,7 +48,18 @@ struct Fields {
     /// The names of the fields that are present, sorted.
     var names: [String] { members.keys.sorted() }
 
+    /// Returns these fields, with those of `defaults` in place of absent ones.
+    func inheriting(_ defaults: Fields?) -> Fields {
+        var merged: Fields = self
+        for (name, node) in defaults?.members ?? [:] where members[name] == nil {
+            merged.members[name] = node
+            merged.inheritedPaths[name] = defaults?.path(of: name)
+        }
+        return merged
+    }
+
     func path(of name: String) -> String {
+        if let inherited = inheritedPaths[name] { return inherited }
         let isIdentifier =
             !name.isEmpty
             && name.utf8.allSatisfy { byte in

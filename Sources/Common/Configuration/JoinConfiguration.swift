@@ -28,9 +28,17 @@ package struct JoinConfiguration {
     package static func template(of cluster: ClusterConfiguration) -> String {
         // A joined node never creates a cluster, so it does not need `allow_bootstrap`. Passing `true`, the default,
         // omits that key.
-        var template = JoinConfiguration(cluster: cluster.clusterJSON(allowingBootstrap: true))
+        var template = JoinConfiguration(cluster: cluster.clusterJSON(allowingBootstrap: true, limits: [:]))
         template.set(controller: cluster.controlAddresses[0].description, url: cluster.consoleURLs[0])
         let limits = cluster.nodes.map(\.limits)
+        // The buffers must fit the highest request limits, which the joining node gets below.
+        let buffers: [String: Int?] = [
+            "overlay_bytes": limits.map(\.overlayBytes).max(),
+            "journal_segment_bytes": limits.map(\.journalSegmentBytes).max(),
+        ]
+        for (name, value) in cluster.sharedLimits.sorted(by: { $0.key < $1.key }) {
+            template.set(nodeField: "limits", name, to: buffers[name] ?? value)
+        }
         // Older releases reject unknown keys, so omit each newer key if its default gives the same value.
         let defaultLimits: ValueLimits = .defaults
         let maxValueBytes: Int = limits.map(\.maxValueBytes).max() ?? defaultLimits.ordinary

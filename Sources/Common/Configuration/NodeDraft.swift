@@ -17,7 +17,11 @@ struct NodeDraft {
         ["name", "peer_listen", "peer_advertise", "zone", "weight", "limits"] + ServerDraft.keys + ControlPortDraft.keys
         + ["redis", "http_threads"]
 
-    init(_ fields: Fields, scheme: String, factories: [BackendFactory], _ problems: inout ProblemLog) {
+    /// - Parameter inherited: the cluster's limits, which apply unless the node sets its own.
+    init(
+        _ fields: Fields, scheme: String, limits inherited: Fields?, factories: [BackendFactory],
+        _ problems: inout ProblemLog
+    ) {
         name = ClusterDraft.readName(fields, &problems)
         server = ServerDraft(fields, scheme: scheme, factories: factories, &problems)
         control = ControlPortDraft(fields, nodeAddress: server.advertise?.value, scheme: scheme, &problems)
@@ -30,7 +34,9 @@ struct NodeDraft {
         if fields.jsonNode("http_threads") != nil {
             httpThreads = fields.integer("http_threads", in: 0...64, default: 0, &problems)
         }
-        limits = NodeDraft.readLimits(fields, hasControlPort: control.value != nil, redis: redis, &problems)
+        guard let own = fields.object("limits", knownNames: Self.limitKeys, &problems) else { return }
+        limits = NodeDraft.readLimits(
+            own.inheriting(inherited), hasControlPort: control.value != nil, redis: redis, &problems)
     }
 
     var value: NodeConfiguration? {
@@ -75,7 +81,6 @@ extension NodeDraft {
     private static func readLimits(
         _ fields: Fields, hasControlPort: Bool, redis: [RedisDraft], _ problems: inout ProblemLog
     ) -> LimitsConfiguration? {
-        guard let fields = fields.object("limits", knownNames: limitKeys, &problems) else { return nil }
         let maxValue = fields.integer("max_value_bytes", in: 1...64 * mebibyte, default: mebibyte, &problems)
         let valueLimit = maxValue?.value ?? mebibyte
         let body = fields.integer(

@@ -93,7 +93,7 @@ struct ServerDraft {
     }
 
     /// The URL without trailing slashes; `nil` unless it consists of only a scheme and an authority.
-    private static func normalizedURL(_ text: String) -> String? {
+    static func normalizedURL(_ text: String) -> String? {
         var url = Substring(text)
         while url.hasSuffix("/") { url.removeLast() }
         return NetworkAddress.host(ofURL: String(url)) == nil ? nil : String(url)

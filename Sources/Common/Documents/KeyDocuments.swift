@@ -81,9 +81,11 @@ package struct KeysDocument: Codable, Hashable, Sendable {
     @OrNull package var nextCursor: String?
     /// The partitions that could not be queried, and whose keys are therefore missing.
     package var incomplete: [Int]
+    /// The number of keys that were compared with the parameter `match`.
+    package var scanned: Int?
 
     private enum CodingKeys: String, CodingKey {
-        case keys, prefixes, incomplete
+        case keys, prefixes, incomplete, scanned
         case nextCursor = "next_cursor"
     }
 }

@@ -58,10 +58,10 @@ final class RequestProxy: Sendable {
     }
 
     private func bodyLimit(of request: RequestContext) -> Int {
-        guard request.method == .put, request.path.utf8.starts(with: "/kv/".utf8),
-            let key = percentDecoded(request.path.utf8.dropFirst("/kv/".utf8.count))
-        else { return bodyLimits.ordinary }
-        return bodyLimits.limit(for: key)
+        guard request.method == .put, request.path.utf8.starts(with: "/kv/".utf8) else { return bodyLimits.ordinary }
+        var query: Substring? = request.query
+        let encoded = QueryParameters.removeKey(from: &query)?.utf8 ?? request.path.utf8.dropFirst("/kv/".utf8.count)
+        return percentDecoded(encoded).map { bodyLimits.limit(for: $0) } ?? bodyLimits.ordinary
     }
 
     /// Returns the nodes to try, in order. If the client has named a node, returns only that node.

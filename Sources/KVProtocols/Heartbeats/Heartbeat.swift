@@ -122,6 +122,8 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     package var conditions: [NodeCondition]?
     /// Problems that do not degrade the node. Each note completes a sentence that begins with the node's name.
     package var notes: [String]?
+    /// The request size limits in the node's configuration. Absent before 0.6.0.
+    package var limits: RequestSizeLimits?
     /// The corruption that the node has detected, if any.
     package var corruption: CorruptionReport?
     /// The latest conversion or compaction since the process started.
@@ -251,7 +253,7 @@ public struct Heartbeat: Hashable, Sendable, Codable {
         case bytesReusable = "bytes_reusable"
         case bytesReserved = "bytes_reserved"
         case bytesForMoves = "bytes_for_moves"
-        case latency, notes, failures, following, unstable
+        case latency, notes, failures, following, unstable, limits
         case system
         case isUnconfirmed = "unconfirmed"
         case isCopy = "copy"

@@ -3,6 +3,8 @@
 /// in `Host`.
 public struct AcceptedHosts: Hashable, Sendable {
     private let names: Set<String>
+    /// The origins of other sites whose pages may use the server, in the form in which browsers send them.
+    package var origins: Set<String> = []
 
     /// - Parameter names: the host names to accept, without a port. Letter case is ignored. IP addresses, `localhost`
     ///   and its subdomains, and names without a dot are always accepted.

@@ -66,7 +66,7 @@ package final class AuditedRequest {
             !Self.exemptPaths.contains(path)
         else { return nil }
         let parameters = Self.parameters(in: query)
-        func isSet(_ name: String) -> Bool { parameters[name].map(["true", "1", ""].contains) ?? false }
+        func isSet(_ name: String) -> Bool { parameters[name].flatMap(QueryParameters.boolean(spelled:)) ?? false }
         var fields = Self.recordedParameters.compactMap { name in parameters[name].map { "\(name)=\($0)" } }
         let parts = path.split(separator: "/")
         if parts.first == "nodes", parts.count >= 2 {

@@ -31,10 +31,12 @@ package enum EntityTags: Hashable, Sendable {
             if tag.isEmpty { continue }
             let isWeak = tag.hasPrefix("W/")
             if isWeak { tag.removeFirst(2) }
-            guard tag.count >= 2, tag.first == "\"", tag.last == "\"", !tag.dropFirst().dropLast().contains("\"") else {
+            let isQuoted: Bool = tag.count >= 2 && tag.first == "\"" && tag.last == "\""
+            var text: Substring = isQuoted ? tag.dropFirst().dropLast() : tag
+            // Clients take a bare version from a JSON response.
+            guard isQuoted ? !text.contains("\"") : !isWeak && Version(text) != nil else {
                 throw .badRequest("bad_condition", "the entity tag is invalid; use a version in double quotes, or *")
             }
-            var text = tag.dropFirst().dropLast()
             let isJSON = text.hasASCIISuffix(Version.jsonTagSuffix)
             if isJSON { text.removeLast(Version.jsonTagSuffix.utf8CodeUnitCount) }
             guard form == nil || isJSON == (form == .json), let version = Version(text) else { continue }

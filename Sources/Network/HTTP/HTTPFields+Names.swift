@@ -24,7 +24,7 @@ extension HTTPField.Name {
 extension HTTPField {
     package static let json = HTTPField(name: .contentType, value: "application/json")
     package static let attachment = HTTPField(name: .contentDisposition, value: "attachment")
-    package static let eventStream = HTTPField(name: .contentType, value: "text/event-stream")
+    package static let eventStream = HTTPField(name: .contentType, value: "text/event-stream; charset=utf-8")
     package static let prometheus = HTTPField(name: .contentType, value: "text/plain; version=0.0.4; charset=utf-8")
     package static let connectionClose = HTTPField(name: .connection, value: "close")
 

@@ -118,6 +118,7 @@ package struct HTTPServer: Service {
         let (route, metricsLabelIndex) = routes.find(request.path)
         var response = await respond(&request, route, channel)
         serverState.addCommonHeaders(&response.headers, requestID: id)
+        OriginGuard.share(&response, with: request, serverState.hosts)
         // Close the connection if the body is too long or too slow, because the rest of that body is not read.
         let shouldClose =
             request.body.hasUnreadBytes && (response.status == .contentTooLarge || response.status == .requestTimeout)
@@ -149,6 +150,7 @@ package struct HTTPServer: Service {
             // would assume that its own cluster had sent it.
             try await serverState.clusterGuard.check(request.headers[.kvClusterID])
             try OriginGuard.check(request, serverState.hosts)
+            if let response = OriginGuard.preflightResponse(to: request) { return response }
             try request.requireWholeUnencodedBody()
             request.admit(
                 try await serverState.security.authorize(request, route.access, over: channel), to: route, serverState)

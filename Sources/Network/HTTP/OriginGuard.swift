@@ -18,8 +18,13 @@ enum OriginGuard {
         case .get, .head: return
         default: break
         }
-        if let origin = request.headers[.origin], !isSameOrigin(origin, host: request.host) {
-            throw Problem(.forbidden, "foreign_origin", "cross-origin browser requests are not allowed")
+        if let origin = request.headers[.origin], !isSameOrigin(origin, host: request.host),
+            !hosts.origins.contains(origin)
+        {
+            throw Problem(
+                .forbidden, "foreign_origin",
+                "requests from pages of \(origin.prefix(100)) are not allowed; if that is your site or proxy, add it to "
+                    + "cluster.allowed_origins in the configuration")
         }
         guard request.method == .post, let type = request.mediaType else { return }
         switch type {
@@ -29,6 +34,28 @@ enum OriginGuard {
             )
         default: return
         }
+    }
+
+    /// Responds to a CORS preflight request that has passed `check`, and which browsers send without credentials.
+    /// Returns `nil` for any other request.
+    static func preflightResponse(to request: RequestContext) -> Response? {
+        guard request.method == .options, request.headers[.origin] != nil,
+            request.headers[.accessControlRequestMethod] != nil
+        else { return nil }
+        var headers: HTTPFields = [
+            .accessControlAllowMethods: "GET, HEAD, PUT, DELETE, POST", .accessControlMaxAge: "600",
+        ]
+        headers[.accessControlAllowHeaders] = request.headers[.accessControlRequestHeaders]
+        return Response(status: .noContent, headers: headers)
+    }
+
+    /// Lets a page of an allowed origin read the response. The page must send its own token: it cannot read responses
+    /// to requests with the credentials that the browser keeps for the console.
+    static func share(_ response: inout Response, with request: RequestContext, _ hosts: AcceptedHosts) {
+        guard let origin = request.headers[.origin], hosts.origins.contains(origin) else { return }
+        response.headers[.accessControlAllowOrigin] = origin
+        response.headers[.accessControlExposeHeaders] = "*"
+        response.headers.append(HTTPField(name: .vary, value: "Origin"))
     }
 
     private static func isSameOrigin(_ origin: String, host: String?) -> Bool {

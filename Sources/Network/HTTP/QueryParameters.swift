@@ -32,6 +32,24 @@ package struct QueryParameters: Sendable {
         parameters.append((name, value))
     }
 
+    /// Removes the first parameter `key` from a query, and returns its value without decoding it.
+    package static func removeKey(from query: inout Substring?) -> Substring? {
+        var pairs: [Substring] = query?.utf8.split(separator: UInt8(ascii: "&")).map { Substring($0) } ?? []
+        guard let index = pairs.firstIndex(where: { $0.utf8.starts(with: "key=".utf8) }) else { return nil }
+        let value = Substring(pairs.remove(at: index).utf8.dropFirst("key=".utf8.count))
+        query = pairs.count > 1 ? pairs.joined(separator: "&")[...] : pairs.first
+        return value
+    }
+
+    /// The meaning of a Boolean parameter's value, in any letter case; `nil` if it is invalid.
+    static func boolean(spelled text: String) -> Bool? {
+        switch text.lowercased() {
+        case "true", "1", "": true
+        case "false", "0": false
+        default: nil
+        }
+    }
+
     package var isEmpty: Bool { parameters.isEmpty }
 
     package func bytes(_ name: String) -> [UInt8]? {
@@ -58,10 +76,9 @@ package struct QueryParameters: Sendable {
 
     package func boolean(_ name: String) throws(Problem) -> Bool? {
         guard let bytes = bytes(name) else { return nil }
-        switch String(decoding: bytes, as: UTF8.self) {
-        case "true", "1", "": return true
-        case "false", "0": return false
-        default: throw .badRequest("bad_parameter", "the parameter \"\(name)\" must be true or false")
+        guard let value = Self.boolean(spelled: String(decoding: bytes, as: UTF8.self)) else {
+            throw .badRequest("bad_parameter", "the parameter \"\(name)\" must be true or false")
         }
+        return value
     }
 }

@@ -7,8 +7,8 @@ internal import KVSecurity
 internal import KVService
 internal import NIOCore
 
-/// The hot path of `/kv/{key}`: get, head, put or delete with a short body and no parameter but `timeout`. A request
-/// goes from the connection's bytes to the node's core and back without creating a task.
+/// The hot path of `/kv/{key}`: get, head, put or delete with a short body and no parameter but `key` and `timeout`.
+/// A request goes from the connection's bytes to the node's core and back without creating a task.
 struct KeyFastPath: FastPath {
     let service: KeyService
     let bodyLimits: BodyLimits
@@ -17,14 +17,18 @@ struct KeyFastPath: FastPath {
     /// body as necessary.
     let maximumBodyLength = 64 << 10
 
-    func handles(_ head: RequestHead) -> Bool { KeyRequest.simpleQueryTimeout(in: head.query) != nil }
+    func handles(_ head: RequestHead) -> Bool {
+        if KeyRequest.simpleQueryTimeout(in: head.query) != nil { return true }
+        var query: Substring? = head.query
+        return QueryParameters.removeKey(from: &query) != nil && KeyRequest.simpleQueryTimeout(in: query) != nil
+    }
 
     func respond(
         _ head: RequestHead, body: ByteBuffer, requestID: String, on loop: any EventLoop,
         completion: @escaping @Sendable (PreparedResponse) -> Void
     ) {
         do throws(Problem) {
-            let request = try KeyRequest(head, service: service)
+            var request = try KeyRequest(head, service: service)
             if let limit = request.bodyLimit(bodyLimits), body.readableBytes > limit {
                 throw .bodyTooLarge(limit: limit)
             }

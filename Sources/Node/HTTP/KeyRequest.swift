@@ -10,6 +10,8 @@ internal import NIOCore
 struct KeyRequest {
     private static let pathPrefix: StaticString = "/kv/"
     private static let incrementSuffix: StaticString = "/increment"
+    /// As milliseconds, these times are in the early 1970s. As seconds, they are from 2001 on.
+    private static let plausibleOnlyAsSeconds: Range<UInt64> = 1_000_000_000..<100_000_000_000
 
     private enum Verb {
         case get, put, delete, increment
@@ -31,6 +33,8 @@ struct KeyRequest {
     let isTraced: Bool
     /// The expiry time that a put specifies instead of a TTL, in milliseconds since 1970.
     let expiresAt: UInt64?
+    /// Whether `parseOperation` has found a raw body that was probably meant as a JSON document.
+    private(set) var storesEnvelope: Bool = false
     private let verb: Verb
     private var keepsExpiry: Bool = false
     private let ttl: [UInt8]?
@@ -45,6 +49,7 @@ struct KeyRequest {
         case .put: verb = .put
         case .delete: verb = .delete
         case .post where KeyRequest.isIncrement(pathAfterPrefix): verb = .increment
+        case .post where head.path == "/kv/increment" && head.query?.contains("key=") == true: verb = .increment
         default:
             throw .methodNotAllowed(
                 "GET, HEAD, PUT, DELETE" + (KeyRequest.isIncrement(pathAfterPrefix) ? ", POST" : ""))
@@ -53,13 +58,15 @@ struct KeyRequest {
         ifMatch = head.ifMatch
         ifNoneMatch = head.ifNoneMatch
         mediaType = verb == .put ? head.mediaType : nil
+        var queryText: Substring? = head.query
         key = try KeyURLPath.key(
             verb == .increment
-                ? pathAfterPrefix.dropLast(KeyRequest.incrementSuffix.utf8CodeUnitCount) : pathAfterPrefix)
+                ? pathAfterPrefix.dropLast(KeyRequest.incrementSuffix.utf8CodeUnitCount) : pathAfterPrefix,
+            orIn: &queryText)
         // `KeyService` also checks the permission for the key, but only after the body has been read.
         do { try head.grant.require(covering: key.bytes) } catch { throw .forbidden(error.message) }
         jsonFormHasOwnETag = service.level >= ClusterLevel.formTags
-        if let simpleTimeout = KeyRequest.simpleQueryTimeout(in: head.query) {
+        if let simpleTimeout = KeyRequest.simpleQueryTimeout(in: queryText) {
             timeout = simpleTimeout
             isLocal = false
             isTraced = false
@@ -73,13 +80,19 @@ struct KeyRequest {
             case .put: ["ttl", "expires_at", "keep_ttl", "trace"]
             case .delete, .increment: [String]()
             }
-        let query = try QueryParameters(head.query, allowed: verbParameters + ["node", "timeout"])
+        let query = try QueryParameters(queryText, allowed: verbParameters + ["node", "timeout"])
         timeout = try query.timeout()
         isLocal = try query.parseIsLocalRead(service)
         isTraced = try query.boolean("trace") ?? false
         if try query.boolean("raw") == true { accept = "application/octet-stream" }
         ttl = query.bytes("ttl")
         expiresAt = try query.integer("expires_at", in: 1...Int.max).map { UInt64($0) }
+        if let expiresAt, KeyRequest.plausibleOnlyAsSeconds.contains(expiresAt) {
+            throw .badRequest(
+                "bad_parameter",
+                "expires_at is in milliseconds, but \(expiresAt) looks like seconds, and would delete the key; send "
+                    + "\(expiresAt)000")
+        }
         if expiresAt != nil, ttl != nil || ValueBody.isJSON(mediaType) {
             throw .badRequest(
                 "bad_parameter", "expires_at cannot be combined with ttl or with a JSON body" + KeyRequest.rawBodyHint)
@@ -126,13 +139,14 @@ struct KeyRequest {
 
     /// Parses the body. Returns the operation, and whether its value keeps the previous value's expiry.
     /// - Throws: 400 or 415 for an invalid body or condition.
-    func parseOperation(_ body: ByteBuffer) throws(Problem) -> (operation: Operation, keepsExpiry: Bool) {
+    mutating func parseOperation(_ body: ByteBuffer) throws(Problem) -> (operation: Operation, keepsExpiry: Bool) {
         switch verb {
         case .get: return (.get(key), false)
         case .delete: return (.delete(key, try Condition(ifMatch: ifMatch, ifNoneMatch: ifNoneMatch)), false)
         case .put:
             let condition = try Condition(ifMatch: ifMatch, ifNoneMatch: ifNoneMatch)
             let body = try ValueBody(body, type: mediaType, queryTTL: ttl)
+            storesEnvelope = body.isEnvelope
             let expiry: UInt64 = expiresAt ?? TimeToLive.expiry(body.ttl)
             return (.put(key, value: body.value, expiresAt: expiry, condition), keepsExpiry || body.keepsExpiry)
         case .increment: return (try parseIncrement(body), false)

@@ -6,8 +6,20 @@ internal import KVProtocols
 ///
 /// A `POST` to a path that ends in `/increment` increments the key before that suffix. A key that itself ends in
 /// `/increment` is accessible with the other methods.
+///
+/// A path without a key takes it from the parameter `key` instead, which proxies do not normalize.
 enum KeyURLPath {
-    static func key(_ raw: Substring.UTF8View) throws(Problem) -> Key {
+    /// Returns the key of a request.
+    /// - Parameter query: loses the parameter `key` if that is used.
+    static func key(_ raw: Substring.UTF8View, orIn query: inout Substring?) throws(Problem) -> Key {
+        guard raw.isEmpty, let encoded = QueryParameters.removeKey(from: &query) else { return try key(raw) }
+        guard let bytes = percentDecoded(encoded.utf8, plusIsSpace: true) else {
+            throw .badRequest("bad_key", "the key has an invalid escape; encode '%' as %25")
+        }
+        return try key(bytes)
+    }
+
+    private static func key(_ raw: Substring.UTF8View) throws(Problem) -> Key {
         guard let bytes = percentDecoded(raw) else {
             throw .badRequest(
                 "bad_key", "the path contains a '%' that is not followed by two hexadecimal digits; encode '%' as %25")

@@ -18,18 +18,28 @@ struct KeysEndpoint {
             request.query,
             allowed: [
                 "prefix", "start", "end", "delimiter", "limit", "cursor", "values", "preview", "node", "consistency",
+                "match",
             ])
         let preview = try query.integer("preview", in: ServiceLimits.previewLengthRange)
         let includesValues = try query.boolean("values") ?? (preview != nil)
-        let listingQuery = ListingQuery(
+        var listingQuery = ListingQuery(
             prefix: query.bytes("prefix") ?? [], delimiter: query.bytes("delimiter"),
             limit: try query.integer("limit", in: ServiceLimits.pageSizeRange) ?? KeysEndpoint.defaultLimit,
             after: try KeysEndpoint.cursor(query), includesValues: includesValues, previewBytes: preview,
             isLocal: try query.parseIsLocalRead(service), range: try Self.range(query))
+        listingQuery.pattern = try Self.pattern(query)
         let listing = try await service.list(listingQuery, as: request.grant, lease: request.responseLease)
         let bytes = listing.entries.reduce(0) { $0 + ($1.record.value?.count ?? 0) }
         let body = await WorkOffloading.run(bytes: bytes) { listing.body(includesValues) }
         return Response(status: .ok, headers: [.contentType: HTTPField.json.value], body: body)
+    }
+
+    private static func pattern(_ query: QueryParameters) throws(Problem) -> KeyPattern? {
+        guard let text = query.bytes("match"), !text.isEmpty else { return nil }
+        guard let pattern = KeyPattern(text) else {
+            throw .badRequest("bad_parameter", "match must be UTF-8 of at most \(Key.maximumLength) bytes")
+        }
+        return pattern
     }
 
     static func range(_ query: QueryParameters) throws(ServiceError) -> KeyRange {
@@ -80,6 +90,10 @@ extension Listing {
         json.beginArray()
         for partition in unavailablePartitions.sorted() { json.integer(partition.rawValue) }
         json.endArray()
+        if let scannedCount {
+            json.name("scanned")
+            json.integer(scannedCount)
+        }
         json.endObject()
         return .inPieces(json.finish())
     }

@@ -15,8 +15,9 @@ struct TTLEndpoint {
 
     func respond(_ request: RequestContext) async throws -> Response {
         try request.requireMethod(.get, .head, .put, .delete)
-        let key = try KeyURLPath.key(request.path.utf8.dropFirst("/ttl/".utf8.count))
-        let query = try QueryParameters(request.query, allowed: ["timeout", "node"])
+        var queryText: Substring? = request.query
+        let key = try KeyURLPath.key(request.path.utf8.dropFirst("/ttl/".utf8.count), orIn: &queryText)
+        let query = try QueryParameters(queryText, allowed: ["timeout", "node"])
         try query.checkNode(service)
         let timeout = try query.timeout()
         if request.method == .get || request.method == .head {

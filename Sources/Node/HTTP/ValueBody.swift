@@ -11,6 +11,13 @@ struct ValueBody {
     var ttl: Double?
     /// Whether the value keeps the previous value's expiry.
     var keepsExpiry = false
+    /// Whether a text body, which is stored unchanged, has the fields of a JSON body.
+    private(set) var isEnvelope: Bool = false
+
+    static let envelopeWarning: String = """
+        the whole body was stored as the value, and its fields had no effect. Send Content-Type: application/json to \
+        apply them, or application/octet-stream to store such text without this warning
+        """
 
     /// Whether a body of this media type is a JSON document that describes the value. Any other body is the value
     /// itself. `application/x-www-form-urlencoded` is treated as JSON, because it is curl's default.
@@ -37,7 +44,23 @@ struct ValueBody {
             if type == nil { try ValueBody.rejectUntypedJSON(in: body) }
             value = Array(body.readableBytesView)
             if let queryTTL { ttl = try ValueBody.parseTTL(queryTTL) }
+            // `fetch` sends a string as text/plain.
+            isEnvelope = (type == nil || type == "text/plain") && ValueBody.hasOnlyEnvelopeFields(body)
         }
+    }
+
+    private static func hasOnlyEnvelopeFields(_ body: ByteBuffer) -> Bool {
+        guard body.readableBytesView.first(where: { $0 > 0x20 }) == UInt8(ascii: "{") else { return false }
+        let hasValue: Bool? = try? body.withJSON { (json: inout JSONScanner) throws(JSONError) -> Bool in
+            var hasValue: Bool = false
+            try json.object { (name, json) throws(JSONError) in
+                guard ["value", "encoding", "ttl", "keep_ttl"].contains(name) else { throw json.error("another field") }
+                hasValue = hasValue || name == "value"
+                _ = try json.skipValue()
+            }
+            return hasValue
+        }
+        return hasValue == true
     }
 
     /// Rejects a body that looks like a JSON document with a `value` field. Call this for a request without a content

@@ -9,6 +9,8 @@ package struct Listing: Sendable {
     /// The maximum number of pages that one listing requests from the node. If groups or deleted keys use up all of
     /// those pages, the client continues at `next`.
     private static let maximumNodePages = 32
+    /// The time after which a search requests no further page, so that its client can show progress and cancel.
+    private static let searchTime: Duration = .milliseconds(200)
 
     package private(set) var entries: [ListReply.Entry] = []
     /// The length of each entry's value before truncation, in bytes.
@@ -18,7 +20,11 @@ package struct Listing: Sendable {
     /// Unavailable partitions, whose keys are missing.
     package private(set) var unavailablePartitions: Set<PartitionID> = []
     private(set) var valueBytes = 0
+    /// The number of keys that were compared with the query's pattern; `nil` if it has none.
+    package private(set) var scannedCount: Int?
 
+    private let pattern: KeyPattern?
+    private let limit: Int
     private let prefix: [UInt8]
     private let delimiter: [UInt8]?
     private let previewBytes: Int?
@@ -32,19 +38,26 @@ package struct Listing: Sendable {
         prefix = query.prefix
         delimiter = query.delimiter
         previewBytes = query.previewBytes
+        pattern = query.pattern
+        limit = query.limit
+        scannedCount = query.pattern == nil ? nil : 0
         after = query.after
+        let deadline: ContinuousClock.Instant? = pattern == nil ? nil : .now + Self.searchTime
         for _ in 0..<Self.maximumNodePages {
             let request = ListRequest(
-                prefix: prefix, after: after, limit: query.limit - count, values: query.includesValues,
-                localOnly: query.isLocal)
+                prefix: prefix, after: after,
+                limit: pattern == nil ? limit - count : ServiceLimits.pageSizeRange.upperBound,
+                values: query.includesValues, localOnly: query.isLocal)
             add(await query.range.page(for: request, from: node))
-            guard hasMore, count < query.limit, needsAnotherPage else { return }
+            guard hasMore, count < limit, needsAnotherPage else { return }
+            if let deadline, deadline <= .now { return }
         }
     }
 
     /// The key after which the next page starts; `nil` at the end.
     package var next: Key? { hasMore ? after : nil }
-    var isEmpty: Bool { count == 0 }
+    /// Whether no key was found, not even one that the pattern excludes.
+    var isEmpty: Bool { count == 0 && scannedCount ?? 0 == 0 }
     private var count: Int { entries.count + groups.count }
 
     private mutating func add(_ page: ListReply) {
@@ -52,8 +65,19 @@ package struct Listing: Sendable {
         hasMore = page.resumeAfter != nil
         // With a preview, a page from the node fills up with complete values, but this listing keeps only their first
         // bytes and so still has space.
-        needsAnotherPage = page.entries.isEmpty || previewBytes != nil
+        needsAnotherPage = page.entries.isEmpty || previewBytes != nil || pattern != nil
         for entry in page.entries {
+            if let pattern {
+                guard count < limit else {
+                    hasMore = true
+                    return
+                }
+                scannedCount? += 1
+                guard pattern.matches(entry.key.bytes) else {
+                    after = max(after ?? entry.key, entry.key)
+                    continue
+                }
+            }
             guard let group = group(of: entry.key) else {
                 let bytes = min(entry.record.value?.count ?? 0, previewBytes ?? .max)
                 guard valueBytes + bytes <= ServiceLimits.maximumResponseValueBytes || entries.isEmpty else {

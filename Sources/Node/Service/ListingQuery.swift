@@ -14,6 +14,8 @@ package struct ListingQuery: Sendable {
     /// Whether to read only this node's replicas.
     let isLocal: Bool
     let range: KeyRange
+    /// If set, other keys are skipped.
+    package var pattern: KeyPattern?
 
     package init(
         prefix: [UInt8] = [], delimiter: [UInt8]? = nil, limit: Int, after: Key? = nil, includesValues: Bool = false,

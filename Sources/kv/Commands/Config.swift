@@ -43,6 +43,13 @@ struct Config: AsyncParsableCommand {
                 text: file.text, source: file.source, overrides: overrides, knownBackends: BackendRegistry.standard,
                 isLocal: ThisMachine.hasAddress)
             if let warnings { Output.note(warnings.description) }
+            for node in configuration.nodes {
+                let saved: String? = SavedIdentifier(clusterNameIn: node.backend.path).read()
+                guard let saved, saved != configuration.name else { continue }
+                Output.note(
+                    "\(file.source): $.cluster.name: warning: \(node.backend.path) belongs to the cluster \(saved), which "
+                        + "cannot be renamed. Change the name back, or give the new cluster its own directories")
+            }
             let name = options.path(overrides) ?? "the built-in configuration"
             Output.note("\(name) is valid: \(counted(configuration.nodes.count, "node"))")
             configuration.policySummaryLines.forEach(Output.note)

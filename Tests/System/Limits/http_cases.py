@@ -122,7 +122,9 @@ def bulk_cases(sizes):
             Request("/keys?prefix=page/&limit=1000&values=true", needs="page"),
             Request(f"/keys?prefix={LARGE}&values=true", needs="large"),
             Request("/keys?limit=1000&delimiter=/&preview=4096", needs="keys"),
+            Request(f"/keys?match={'*?' * 239}no", needs="keys"),
             beyond(400, "bad_parameter", "/keys?limit=1001"),
+            beyond(400, "bad_parameter", f"/keys?match={'a' * 481}"),
         ],
         "GET /count": [
             Request("/count?timeout=60000", needs="keys"),

@@ -136,7 +136,7 @@ import Testing
                 if text.contains("id: 3\n"), !text.contains("id: 4\n") { cluster.controller.record(4) }
                 return text.contains("id: 4\n")
             }
-            #expect(type == "text/event-stream")
+            #expect(type == "text/event-stream; charset=utf-8")
             #expect(text.contains("id: 2\nevent: node_up\ndata: {\"id\":2,"))
             #expect(!text.contains("id: 1\n"))
             let bad = try await cluster.request(
@@ -151,7 +151,7 @@ import Testing
                 cluster.controller.script.withLock { $0.verdict = .degraded }
                 return text.contains("degraded")
             }
-            #expect(type == "text/event-stream")
+            #expect(type == "text/event-stream; charset=utf-8")
             let state = try #require(text.split(separator: "\n").first { $0.hasPrefix("data: ") }).dropFirst(6)
             let members = try #require(
                 try JSONSerialization.jsonObject(with: Data(state.utf8)) as? [String: Any])

@@ -31,7 +31,7 @@ import Testing
                 ]
             }
             let response = try await http("GET", "/watch?prefix=a%2F")
-            #expect(response.status == 200 && response.headers["content-type"] == "text/event-stream")
+            #expect(response.status == 200 && response.headers["content-type"] == "text/event-stream; charset=utf-8")
             #expect(response.headers["x-accel-buffering"] == "no")
             let id = String(decoding: Base64.encodeURLSafe(first.bytes), as: UTF8.self)
             #expect(response.body.contains("id: \(id)\nevent: reset\ndata: {}\n\n"), "\(response.body)")

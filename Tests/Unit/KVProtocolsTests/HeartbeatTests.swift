@@ -62,6 +62,7 @@ import Testing
         heartbeat.leftBehind = LeftBehind(node: NodeID(1), witness: NodeID(2), mapEpoch: 3, wasServing: true)
         heartbeat.dropClaimants = ["worker5"]
         heartbeat.notes = ["has a note"]
+        heartbeat.limits = RequestSizeLimits(value: 1, redisValue: 2, body: 3)
         heartbeat.launch = NodeLaunch(
             directory: "/d", arguments: ["--name", "n"], isJoined: true, mayCreateCluster: true)
         heartbeat.rollout = RolloutQuery(next: "worker1")

@@ -194,25 +194,8 @@ struct HealthReport {
             PolicyStatus(view: view).notes(alarm: massFailureAlarm),
             SystemReport(view: view).notes(), BackendChanges.notes(view), foreignProcesses.notes,
             ZoneReport(view: view).notes(assessment),
-            clusterNameNotes(), oldDataNotes(), certificateNotes(), hostNotes(), otherNotes,
+            ConfigurationReport(view: view).notes(), oldDataNotes(), certificateNotes(), hostNotes(), otherNotes,
         ].flatMap { $0 }
-    }
-
-    /// Notes about nodes whose configured cluster name differs from the controller's. They may be meant for another
-    /// cluster, but are accepted, because the name is free text and may have been changed in only one file. That file
-    /// may be the controller's, so there are no notes unless at least one node has the same cluster name as the
-    /// controller.
-    private func clusterNameNotes() -> [String] {
-        guard view.state.members.contains(where: { view.heartbeats[$0.id]?.clusterName == view.settings.cluster })
-        else {
-            return []
-        }
-        return view.state.members.compactMap { member in
-            guard let name = view.heartbeats[member.id]?.clusterName, name != view.settings.cluster else { return nil }
-            return
-                "\(member.name) is configured for cluster \(name) but has joined cluster "
-                + "\(view.settings.cluster). If that is a mistake, run kv remove \(member.name)"
-        }
     }
 
     /// The notes that the processes report about their machines.
