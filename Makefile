@@ -343,13 +343,13 @@ test-dependencies:
 
 .PHONY: all-test-dependencies
 all-test-dependencies:
-	@.ci/install-dependencies plugins links schemas certificates shell packaging python s3 monitoring helm counting
+	@.ci/install-dependencies plugins links schemas certificates shell packaging python s3 monitoring helm counting proxies
 	@.ci/install-browser
 	@.ci/install-redis-clients
 
 .PHONY: browser-dependencies
 browser-dependencies:
-	@.ci/install-dependencies certificates shell python
+	@.ci/install-dependencies certificates shell python proxies
 	@.ci/install-browser
 
 .PHONY: package-dependencies

@@ -131,6 +131,7 @@ SYSTEM = [
     system("failover", "Failover"),
     system("python-client", "PythonClient"),
     system("connections", "Connections"),
+    system("proxies", "Proxies"),
     system("generated-client", "API", python="python"),
     system("migration", "Migration"),
     system("backup", "Backup"),

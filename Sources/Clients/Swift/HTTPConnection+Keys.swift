@@ -5,7 +5,7 @@ internal import KVProtocols
 extension HTTPConnection {
     func get(_ key: String) async throws(StoreError) -> Entry? {
         let parsedKey = try Arguments.validatedKey(key)
-        var request = Request(.get, Request.path(key), key: parsedKey, headers: [("accept", Reply.rawMediaType)])
+        var request = Request(.get, KeyTarget.make(key), key: parsedKey, headers: [("accept", Reply.rawMediaType)])
         request.batchOperation = .get(key)
         return try await call(request, fromBatchResult: { .some($0.entry) }) { reply throws(StoreError) in
             try reply.nilIfNotFound { () throws(StoreError) in
@@ -20,7 +20,7 @@ extension HTTPConnection {
         _ key: String, _ value: [UInt8], _ lifetime: Lifetime, _ condition: StoreClient.Condition
     ) async throws(StoreError) -> Version {
         var request = Request(
-            .put, Request.path(key), key: try Arguments.validatedKey(key),
+            .put, KeyTarget.make(key), key: try Arguments.validatedKey(key),
             headers: [("content-type", Reply.rawMediaType)] + condition.headers,
             body: try Arguments.validatedValue(value),
             isWrite: true)
@@ -44,7 +44,7 @@ extension HTTPConnection {
 
     func delete(_ key: String, _ condition: StoreClient.Condition) async throws(StoreError) {
         let parsedKey = try Arguments.validatedKey(key)
-        var request = Request(.delete, Request.path(key), key: parsedKey, headers: condition.headers, isWrite: true)
+        var request = Request(.delete, KeyTarget.make(key), key: parsedKey, headers: condition.headers, isWrite: true)
         if condition == .always { request.batchOperation = .delete(key) }
         try await call(request, fromBatchResult: { _ in () }) { reply throws(StoreError) in try reply.expect(204) }
     }
@@ -54,7 +54,7 @@ extension HTTPConnection {
         if let ttl { fields += ",\"ttl\":\(try Arguments.ttlSeconds(ttl))" }
         let parsedKey = try Arguments.validatedKey(key)
         var request = Request(
-            .post, Request.path(key) + "/increment", key: parsedKey, headers: [("content-type", Reply.jsonMediaType)],
+            .post, KeyTarget.make(key, .increment), key: parsedKey, headers: [("content-type", Reply.jsonMediaType)],
             body: Array("{\(fields)}".utf8), isWrite: true)
         request.batchOperation = .increment(key, by: amount, ttl: ttl)
         return try await call(request, fromBatchResult: \.number) { reply throws(StoreError) in
@@ -66,14 +66,14 @@ extension HTTPConnection {
     }
 
     func ttl(_ key: String) async throws(StoreError) -> Expiry? {
-        try await requestExpiry(Request(.get, "/ttl/\(key.percentEncoded)", key: try Arguments.validatedKey(key)))
+        try await requestExpiry(Request(.get, KeyTarget.make(key, .ttl), key: try Arguments.validatedKey(key)))
     }
 
     func setTTL(
         _ key: String, _ ttl: Duration?, _ condition: StoreClient.Condition
     ) async throws(StoreError) -> Expiry? {
         var request = Request(
-            ttl == nil ? .delete : .put, "/ttl/\(key.percentEncoded)", key: try Arguments.validatedKey(key),
+            ttl == nil ? .delete : .put, KeyTarget.make(key, .ttl), key: try Arguments.validatedKey(key),
             headers: condition.headers, isWrite: true)
         if let ttl {
             request.headers.append(("content-type", Reply.jsonMediaType))

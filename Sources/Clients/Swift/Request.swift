@@ -34,12 +34,8 @@ struct Request: Sendable {
     func pathAndQuery(timeout limit: Duration) -> String {
         var query = query
         if sendsTimeout { query.append(("timeout", String(RetryBudget.serverTimeoutMilliseconds(within: limit)))) }
-        let pairs = query.map { "\($0)=\($1.percentEncoded)" }
-        return pairs.isEmpty ? path : path + "?" + pairs.joined(separator: "&")
+        return KeyTarget.appending(query.map { "\($0)=\($1.percentEncoded)" }, to: path)
     }
-
-    /// The URL path of a key.
-    static func path(_ key: String) -> String { "/kv/\(key.percentEncoded)" }
 
     static func json(_ document: some Encodable) throws(StoreError) -> [UInt8] {
         let encoder = JSONEncoder()

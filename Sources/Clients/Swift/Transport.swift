@@ -43,7 +43,7 @@ package final class Transport: Sendable {
         body: [UInt8]? = nil, within timeout: Duration, onLines: (@Sendable (inout ServerResponse) -> Void)? = nil
     ) async throws(TransportFailure) -> ServerResponse {
         let deadline: NIODeadline = .now() + TimeAmount(timeout)
-        return try await retryingAfterCAChange { tls throws(TransportFailure) in
+        var response: ServerResponse = try await retryingAfterCAChange { tls throws(TransportFailure) in
             let request: HTTPClient.Request
             do {
                 request = try HTTPClient.Request(
@@ -60,6 +60,10 @@ package final class Transport: Sendable {
             return try await pools.client(for: address)
                 .sendOnce(request, startingBy: connectDeadline, until: deadline, onLines: onLines)
         }
+        guard let olderForm = KeyTarget.fallback(for: target, after: &response) else { return response }
+        let remaining: Duration = .nanoseconds((deadline - .now()).nanoseconds)
+        return try await send(
+            method, olderForm, to: address, headers: headers, body: body, within: max(remaining, .milliseconds(1)))
     }
 
     /// Runs `request`, and retries it once if its TLS handshake failed and the CA file has since changed. The retry is

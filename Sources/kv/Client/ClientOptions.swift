@@ -86,16 +86,17 @@ struct TargetOptions: ParsableArguments {
     }
 
     /// The request target (path and query) of an operation on `key`.
-    func pathForKey(_ key: String, suffix: String = "", _ parameters: [(String, String?)] = []) throws -> String {
+    func pathForKey(_ key: String, _ parameters: [(String, String?)] = [], route: KeyTarget.Route = .value) throws
+        -> String
+    {
         guard !key.isEmpty else { throw ValidationError("the key is empty; keys must be 1 to 480 bytes long") }
-        return pathWithQuery(
-            "/kv/\(key.percentEncoded)\(suffix)", [("timeout", String(timeoutMilliseconds))] + parameters)
+        return pathWithQuery(KeyTarget.make(key, route), [("timeout", String(timeoutMilliseconds))] + parameters)
     }
 
     /// Appends the parameters that have a value to `path`.
     func pathWithQuery(_ path: String, _ parameters: [(String, String?)]) -> String {
         let pairs = parameters.compactMap { name, value in value.map { "\(name)=\($0.percentEncoded)" } }
-        return pairs.isEmpty ? path : path + "?" + pairs.joined(separator: "&")
+        return KeyTarget.appending(pairs, to: path)
     }
 }
 

@@ -28,7 +28,7 @@ struct Increment: AsyncParsableCommand {
         if !internalRecords.treatsAsOrdinaryKeys { try await RedisWriteGuard(reader: reader).rejectInternalRecord(key) }
         let expiry = ttl.map { ",\"ttl\":\($0.seconds)" } ?? ""
         let response = try await client.request(
-            .post, try target.pathForKey(key, suffix: "/increment"), headers: [("content-type", "application/json")],
+            .post, try target.pathForKey(key, route: .increment), headers: [("content-type", "application/json")],
             body: Array("{\"by\":\(by)\(expiry)}".utf8))
         try client.printWriteResult(response, output.output ?? .raw) { $0.value ?? "" }
     }

@@ -19,6 +19,12 @@ struct List: AsyncParsableCommand {
     @Option(help: "The maximum number of keys.")
     var limit: Int?
 
+    @Option(
+        help: ArgumentHelp(
+            "List only the keys that contain this text. With * or ?, it is a pattern for the whole key.",
+            valueName: "pattern"))
+    var match: String?
+
     @Flag(help: "Also print the values.")
     var values = false
 
@@ -32,6 +38,7 @@ struct List: AsyncParsableCommand {
 
     func validate() throws {
         if let limit, limit < 1 { throw ValidationError("--limit must be at least 1") }
+        if let match, KeySearch(match) == nil { throw ValidationError("--match must be 1 to 480 bytes long") }
     }
 
     func run() async throws {
@@ -40,16 +47,29 @@ struct List: AsyncParsableCommand {
         var cursor: String?
         var unavailablePartitions: Set<Int> = []
         var table = values ? Table("key", "value", "version") : Table("key", "version")
+        let options: [(String, String?)] = [("values", values ? "true" : nil)] + range.parameters
+        var search: KeySearch? = match.flatMap(KeySearch.init)
+        defer { search?.endProgress() }
         repeat {
-            let (unfilteredPage, response) = try await reader.list(
-                prefix, cursor: cursor, limit: min(remaining, List.keysPerPage),
-                [("values", values ? "true" : nil)] + range.parameters)
+            let pageSize: Int = min(remaining, List.keysPerPage)
+            let (unfilteredPage, response): (KeysDocument, ServerResponse?)
+            if let found = try await search?.nextPage(reader, prefix, cursor: cursor, limit: pageSize, options) {
+                (unfilteredPage, response) = (found, nil)
+                if !found.keys.isEmpty || found.nextCursor == nil { search?.endProgress() }
+            } else {
+                let listed = try await reader.list(prefix, cursor: cursor, limit: pageSize, options)
+                (unfilteredPage, response) = (listed.page, listed.response)
+            }
             let page: KeysDocument =
                 internalRecords.hidesInternalRecords(under: prefix)
                 ? try await InternalRecordFilter(reader: reader).apply(to: unfilteredPage) : unfilteredPage
             switch output.output ?? .raw {
             case .json:
-                if page.keys.count == unfilteredPage.keys.count { response.printJSON() } else { try printJSON(page) }
+                if let response, page.keys.count == unfilteredPage.keys.count {
+                    response.printJSON()
+                } else {
+                    try printJSON(page)
+                }
             case .raw: printRaw(page)
             case .table:
                 for entry in page.keys {
@@ -76,7 +96,7 @@ struct List: AsyncParsableCommand {
         }
     }
 
-    /// Prints a page from which internal records were removed. Skips the page if nothing is left and more pages follow,
+    /// Prints a page from which keys were removed. Skips the page if nothing is left and more pages follow,
     /// so that a short listing is still a single JSON document.
     private func printJSON(_ page: KeysDocument) throws {
         guard !page.keys.isEmpty || page.nextCursor == nil || !page.incomplete.isEmpty else { return }

@@ -46,8 +46,7 @@ struct TimeToLive: AsyncParsableCommand {
         if !internalRecords.treatsAsOrdinaryKeys, duration != nil || remove {
             try await RedisWriteGuard(reader: reader).checkWrite(key, mayDiscardValue: !remove)
         }
-        let path = target.pathWithQuery(
-            "/ttl/\(key.percentEncoded)", [("timeout", String(target.timeoutMilliseconds)), ("node", node)])
+        let path: String = try target.pathForKey(key, [("node", node)], route: .ttl)
         var headers = ifVersion.map { [("if-match", "\"\($0)\"")] } ?? []
         if duration != nil { headers.append(("content-type", "application/json")) }
         let response = try await client.request(

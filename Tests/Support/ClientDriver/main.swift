@@ -2,13 +2,20 @@ import Foundation
 import KVClient
 
 // Runs the Swift library for Tests/System/Failover and Connections: kv-client-driver SECONDS discover|given ADDRESS...
-// Each input line is an operation and a key. Each output line is the result, or the kind of the error.
+// Each input line is an operation and a percent-encoded key. Each output line is the result, or the kind of the error.
 // For Tests/Bench, the line `load put|get TASKS KEYS MILLISECONDS` measures concurrent calls.
 
 func perform(_ operation: String, _ key: String, _ store: StoreClient) async throws(StoreError) -> String {
     switch operation {
     case "incr": return String(try await store.increment(key))
     case "get": return try await store.get(key).map { String(decoding: $0.value, as: UTF8.self) } ?? "absent"
+    case "put":
+        try await store.put(key, Array("1".utf8))
+        return "done"
+    case "expire": return try await store.setTTL(key, .seconds(3_600)) == nil ? "absent" : "done"
+    case "del":
+        try await store.delete(key)
+        return "done"
     case "burst":
         // Increments `key0` to `key49` four times each, concurrently, and lists the results in order.
         return await withTaskGroup(of: String.self) { group in
@@ -54,7 +61,8 @@ while let words = readLine()?.split(separator: " ").map(String.init) {
         FileHandle.standardOutput.write(Data((report + "\n").utf8))
         continue
     }
-    do throws(StoreError) { result = try await perform(words[0], words[1], client) } catch {
+    do throws(StoreError) { result = try await perform(words[0], words[1].removingPercentEncoding ?? "", client) } catch
+    {
         result = "\(error.mayHaveHappened ? "unknown" : "failed"): \(error)"
     }
     FileHandle.standardOutput.write(Data((result + "\n").utf8))

@@ -204,7 +204,7 @@ class CallTests(unittest.TestCase):
 
     def test_leaders_are_asked_directly(self):
         def is_direct(key):
-            request = kvstore._protocol._Request("GET", kvstore._validation._path(key), key=key)
+            request = kvstore._protocol._Request("GET", kvstore._key_target._target(key), key=key)
             answer = kvstore._runtime._run(self.client._call(request, lambda answer: answer))
             return answer.address.port == store.http[answer.fields["kv-leader"]][1]
 

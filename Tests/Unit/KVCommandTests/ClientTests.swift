@@ -14,7 +14,8 @@ import Testing
 
     @Test func `a request target contains the key, the timeout and the parameters that are set`() throws {
         let get = try #require(try KV.parseAsRoot(["get", "--timeout", "70", "a b"]) as? Get)
-        #expect(try get.target.pathForKey(get.key, [("node", nil), ("ttl", "5")]) == "/kv/a%20b?timeout=70&ttl=5")
+        #expect(try get.target.pathForKey(get.key, [("node", nil), ("ttl", "5")]) == "/kv/?key=a%20b&timeout=70&ttl=5")
+        #expect(try get.target.pathForKey("a/b", route: .increment) == "/kv/a%2Fb/increment?timeout=70")
     }
 
     @Test(arguments: [

@@ -8,8 +8,9 @@ from datetime import timedelta
 
 from ._base_client import _BaseClient
 from ._errors import _Missing
+from ._key_target import TTL, _target
 from ._protocol import _Answer, _Request
-from ._validation import _condition, _expiry, _path, _ttl, _version
+from ._validation import _condition, _expiry, _ttl, _version
 
 
 @dataclass(frozen=True, slots=True)
@@ -26,7 +27,7 @@ class Expiry:
 
 
 async def _get_ttl(client: _BaseClient, key: str) -> Expiry | None:
-    return await _send(client, _Request("GET", _ttl_path(key), key=key))
+    return await _send(client, _Request("GET", _target(key, TTL), key=key))
 
 
 async def _set_ttl(
@@ -34,14 +35,10 @@ async def _set_ttl(
 ) -> Expiry | None:
     fields = _condition(if_version)
     if ttl is None:
-        return await _send(client, _Request("DELETE", _ttl_path(key), key=key, fields=fields, is_write=True))
+        return await _send(client, _Request("DELETE", _target(key, TTL), key=key, fields=fields, is_write=True))
     fields["Content-Type"] = "application/json"
     body = json.dumps({"ttl": _ttl(ttl)}).encode()
-    return await _send(client, _Request("PUT", _ttl_path(key), key=key, fields=fields, body=body, is_write=True))
-
-
-def _ttl_path(key: str) -> str:
-    return "/ttl" + _path(key).removeprefix("/kv")
+    return await _send(client, _Request("PUT", _target(key, TTL), key=key, fields=fields, body=body, is_write=True))
 
 
 async def _send(client: _BaseClient, request: _Request) -> Expiry | None:

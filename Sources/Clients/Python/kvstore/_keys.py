@@ -8,9 +8,10 @@ from datetime import timedelta
 from ._base_client import _BaseClient
 from ._batch_sender import SMALL_VALUE
 from ._errors import Invalid, _Missing
+from ._key_target import INCREMENT, _target
 from ._protocol import _Answer, _put_fields, _Request
 from ._types import Delete, Entry, Get, Increment, Put
-from ._validation import _condition, _key, _number, _path, _text, _ttl, _value
+from ._validation import _condition, _key, _number, _text, _ttl, _value
 
 
 async def _get(client: _BaseClient, key: str | bytes) -> Entry | None:
@@ -21,7 +22,7 @@ async def _get(client: _BaseClient, key: str | bytes) -> Entry | None:
         expires_at = answer.fields.get("kv-expires-at")
         return Entry(name, answer.body, answer.version(), None if expires_at is None else int(expires_at))
 
-    request = _Request("GET", _path(name), key=name, fields={"Accept": "application/octet-stream"})
+    request = _Request("GET", _target(name), key=name, fields={"Accept": "application/octet-stream"})
     try:
         return await client._call(request, parse, operation=Get(name))
     except _Missing:
@@ -49,7 +50,7 @@ async def _put(
         # Earlier releases support it only in a JSON body.
         fields["Content-Type"] = "application/json"
         body = json.dumps(_put_fields(Put(name, body, ttl, keep_ttl))).encode()
-    request = _Request("PUT", _path(name), key=name, query=query, fields=fields, body=body, is_write=True)
+    request = _Request("PUT", _target(name), key=name, query=query, fields=fields, body=body, is_write=True)
     is_combinable = if_version is None and not if_absent and not keep_ttl and len(body) <= SMALL_VALUE
     operation = Put(name, body, ttl) if is_combinable else None
     return await client._call(request, lambda answer: answer.written(name)[0], operation=operation)
@@ -57,7 +58,7 @@ async def _put(
 
 async def _delete(client: _BaseClient, key: str | bytes, if_version: str | None) -> None:
     name = _key(key)
-    request = _Request("DELETE", _path(name), key=name, fields=_condition(if_version), is_write=True)
+    request = _Request("DELETE", _target(name), key=name, fields=_condition(if_version), is_write=True)
     await client._call(
         request, lambda answer: answer.expect(204), operation=Delete(name) if if_version is None else None
     )
@@ -67,6 +68,6 @@ async def _increment(client: _BaseClient, key: str | bytes, by: int, ttl: float 
     name = _key(key)
     body = json.dumps({"by": _number(by)} | ({} if ttl is None else {"ttl": _ttl(ttl)})).encode()
     fields = {"Content-Type": "application/json"}
-    request = _Request("POST", _path(name) + "/increment", key=name, fields=fields, body=body, is_write=True)
+    request = _Request("POST", _target(name, INCREMENT), key=name, fields=fields, body=body, is_write=True)
     operation = Increment(name, by, ttl)
     return await client._call(request, lambda answer: int(_text(answer.written(name)[1], "value")), operation=operation)

@@ -65,7 +65,7 @@ class _Request:
         if self.is_timed:
             # The server has a little less time, so that its word arrives before the client gives up.
             query.append(f"timeout={max(1, min(60_000, int(seconds * 900)))}")
-        target = self.path + ("?" + "&".join(query) if query else "")
+        target = ("&" if "?" in self.path else "?").join([self.path, "&".join(query)]) if query else self.path
         fields = {"Host": address.authority} | common | self.fields
         if self.body is not None:
             fields["Content-Length"] = str(len(self.body))

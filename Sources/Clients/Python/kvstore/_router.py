@@ -25,6 +25,7 @@ from ._errors import (
     _reason,
 )
 from ._http_parser import _CutOff
+from ._key_target import _fallback
 from ._pool import _Pool
 from ._protocol import Parsed, _Answer, _Request
 from ._routing import _Address, _Attempts
@@ -76,6 +77,8 @@ class _Router:
 
         async def send_alone() -> Parsed:
             answer = await self._exchange(server, request, share, attempts.deadline, cancelled)
+            if older_form := _fallback(answer):
+                answer = await self._exchange(server, older_form, share, attempts.deadline, cancelled)
             leader = answer.fields.get("kv-leader")
             leaders = [] if request.key is None or leader is None else [(request.key, leader)]
             self._observe(server.address, answer.status < 500 and "kv-served-by" in answer.fields, leaders)

@@ -7,7 +7,6 @@ import math
 import re
 from datetime import timedelta
 from typing import Any
-from urllib.parse import quote
 
 from ._errors import Invalid
 from ._types import Entry
@@ -107,11 +106,6 @@ def _given(version: str) -> str:
     if not isinstance(version, str) or not _VERSION.fullmatch(version):
         raise Invalid("invalid version; use one returned by a read or a write, such as 2.3.18")
     return version
-
-
-def _path(key: str) -> str:
-    """Escapes dots too, so that the keys "." and ".." are not treated as dot segments."""
-    return "/kv/" + quote(key, safe="").replace(".", "%2E")
 
 
 def _object(value: Any) -> dict[str, Any]:
