@@ -45,6 +45,9 @@ static const unsigned char connection_js[] = {
 static const unsigned char conversions_js[] = {
 #embed "../../Controller/WebUI/Assets/conversions.js"
 };
+static const unsigned char copy_js[] = {
+#embed "../../Controller/WebUI/Assets/copy.js"
+};
 static const unsigned char crumbs_js[] = {
 #embed "../../Controller/WebUI/Assets/crumbs.js"
 };
@@ -63,8 +66,14 @@ static const unsigned char dom_js[] = {
 static const unsigned char drain_js[] = {
 #embed "../../Controller/WebUI/Assets/drain.js"
 };
+static const unsigned char editor_js[] = {
+#embed "../../Controller/WebUI/Assets/editor.js"
+};
 static const unsigned char events_js[] = {
 #embed "../../Controller/WebUI/Assets/events.js"
+};
+static const unsigned char expiry_js[] = {
+#embed "../../Controller/WebUI/Assets/expiry.js"
 };
 static const unsigned char format_js[] = {
 #embed "../../Controller/WebUI/Assets/format.js"
@@ -75,14 +84,29 @@ static const unsigned char history_js[] = {
 static const unsigned char icon_svg[] = {
 #embed "../../Controller/WebUI/Assets/icon.svg"
 };
+static const unsigned char identity_js[] = {
+#embed "../../Controller/WebUI/Assets/identity.js"
+};
 static const unsigned char incidents_js[] = {
 #embed "../../Controller/WebUI/Assets/incidents.js"
 };
 static const unsigned char internals_js[] = {
 #embed "../../Controller/WebUI/Assets/internals.js"
 };
+static const unsigned char jsonerror_js[] = {
+#embed "../../Controller/WebUI/Assets/jsonerror.js"
+};
 static const unsigned char key_js[] = {
 #embed "../../Controller/WebUI/Assets/key.js"
+};
+static const unsigned char keylist_js[] = {
+#embed "../../Controller/WebUI/Assets/keylist.js"
+};
+static const unsigned char keyname_js[] = {
+#embed "../../Controller/WebUI/Assets/keyname.js"
+};
+static const unsigned char keyrows_js[] = {
+#embed "../../Controller/WebUI/Assets/keyrows.js"
 };
 static const unsigned char keys_js[] = {
 #embed "../../Controller/WebUI/Assets/keys.js"
@@ -123,6 +147,9 @@ static const unsigned char notice_js[] = {
 static const unsigned char overview_js[] = {
 #embed "../../Controller/WebUI/Assets/overview.js"
 };
+static const unsigned char position_js[] = {
+#embed "../../Controller/WebUI/Assets/position.js"
+};
 static const unsigned char prefixdelete_js[] = {
 #embed "../../Controller/WebUI/Assets/prefixdelete.js"
 };
@@ -156,6 +183,9 @@ static const unsigned char text_js[] = {
 static const unsigned char trace_js[] = {
 #embed "../../Controller/WebUI/Assets/trace.js"
 };
+static const unsigned char undo_js[] = {
+#embed "../../Controller/WebUI/Assets/undo.js"
+};
 static const unsigned char unsaved_js[] = {
 #embed "../../Controller/WebUI/Assets/unsaved.js"
 };
@@ -183,19 +213,27 @@ static const kv_asset assets[] = {
     ASSET(conflict, js),
     ASSET(connection, js),
     ASSET(conversions, js),
+    ASSET(copy, js),
     ASSET(crumbs, js),
     ASSET(databases, js),
     ASSET(details, css),
     ASSET(dialog, js),
     ASSET(dom, js),
     ASSET(drain, js),
+    ASSET(editor, js),
     ASSET(events, js),
+    ASSET(expiry, js),
     ASSET(format, js),
     ASSET(history, js),
     ASSET(icon, svg),
+    ASSET(identity, js),
     ASSET(incidents, js),
     ASSET(internals, js),
+    ASSET(jsonerror, js),
     ASSET(key, js),
+    ASSET(keylist, js),
+    ASSET(keyname, js),
+    ASSET(keyrows, js),
     ASSET(keys, js),
     ASSET(keystate, js),
     ASSET(lines, js),
@@ -209,6 +247,7 @@ static const kv_asset assets[] = {
     ASSET(nodes, js),
     ASSET(notice, js),
     ASSET(overview, js),
+    ASSET(position, js),
     ASSET(prefixdelete, js),
     ASSET(quick, js),
     ASSET(record, js),
@@ -220,6 +259,7 @@ static const kv_asset assets[] = {
     ASSET(sse, js),
     ASSET(text, js),
     ASSET(trace, js),
+    ASSET(undo, js),
     ASSET(unsaved, js),
     ASSET(value, js),
     ASSET(windows, js),

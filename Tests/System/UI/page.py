@@ -1,5 +1,6 @@
 """A user's actions in the console, and those of other clients of the same cluster."""
 
+import contextlib
 import json
 import time
 from urllib.parse import quote
@@ -107,6 +108,21 @@ class Page:
             f"(() => {{ const field = document.getElementById({json.dumps(field)}); field.value = {json.dumps(value)};"
             " field.dispatchEvent(new Event('change', {bubbles: true})); })()"
         )
+
+    def upload(self, path):
+        field = self.browser.call("Runtime.evaluate", expression="document.getElementById('file')")["result"]
+        self.browser.call("DOM.setFileInputFiles", files=[str(path)], objectId=field["objectId"])
+
+    @contextlib.contextmanager
+    def slow_link(self, milliseconds):
+        link = {"offline": False, "downloadThroughput": -1, "uploadThroughput": -1}
+        self.browser.call("Network.enable")
+        self.browser.call("Network.emulateNetworkConditions", latency=milliseconds, **link)
+        try:
+            yield
+        finally:
+            self.browser.call("Network.emulateNetworkConditions", latency=0, **link)
+            self.browser.call("Network.disable")
 
     def press(self, name, code=0, text=""):
         self.browser.key(name, code, text)

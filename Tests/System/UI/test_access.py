@@ -56,6 +56,7 @@ def test_a_revoked_token_leads_to_signing_in_again(page):
         prompt = Prompt(page.browser, tokens["reader"])
         page.open()
         page.see(".quick", "Your token is read-only.")
+        page.see("#who", "reader: read-only under jobs/")
         page.click("#list-all")
         page.see(".keys tbody", "jobs/1")
         page.go("#/")
@@ -66,4 +67,5 @@ def test_a_revoked_token_leads_to_signing_in_again(page):
         prompt.token = tokens["writer"]
         page.click("#sign-in")
         page.see("#health", "Healthy")
+        page.see("#who", "writer: read and write under jobs/")
         assert page.shows("#write") and not page.shows("#banner")

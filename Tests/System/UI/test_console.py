@@ -4,11 +4,14 @@ import unittest
 
 import test_access
 import test_backends
+import test_editing
 import test_embedded
 import test_failures
 import test_key
 import test_listing
+import test_model
 import test_overview
+import test_proxies
 import test_redis
 from console import DEMO, open_console
 from page import Page
@@ -16,7 +19,10 @@ from page import Page
 MODULES = (
     test_overview,
     test_key,
+    test_editing,
+    test_model,
     test_listing,
+    test_proxies,
     test_backends,
     test_redis,
     test_access,

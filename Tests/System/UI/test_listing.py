@@ -1,6 +1,9 @@
 """Listing, filtering and searching for keys."""
 
+import os
 from urllib.parse import quote
+
+from harness.processes import output
 
 
 def test_folders_list_all_keys_and_filter(page):
@@ -84,3 +87,55 @@ def test_a_prefix_is_deleted_only_after_confirmation(page):
     page.see("#deleted", "Deleted 30 keys")
     page.see("#shown", "No key starts with")
     assert page.get(doomed[:-1])["value"] == "x"
+
+
+def test_the_command_of_a_prefix_delete_saves_its_keys(page):
+    prefix = f"-{page.prefix}it's $HOME\t/"
+    page.put_all([prefix + "a", prefix[:-1]])
+    page.open("#/all/" + quote(prefix))
+    page.click("#delete-prefix")
+    page.see("#save-command", "kv snapshot save")
+    script = f'kv() {{ "$0" "$@"; }}; {page.text("#save-command")}; kv snapshot ls deleted-*.kvsnap'
+    os.mkdir(folder := os.path.join(page.cluster.folder, "saved"))
+    saved = output(["bash", "-ec", script, page.cluster.executable], cwd=folder)
+    page.answer_dialog("#dialog-cancel")
+    assert saved.endswith("/a\n") and saved.count("\n") == 1, saved
+
+
+def test_keys_are_grouped_by_colons(page):
+    page.put_all(page.prefix + name for name in ("session:1:a", "session:2", "users/1"))
+    page.open("#/keys/" + page.prefix)
+    page.click("#colon")
+    page.see("#shown", "1 prefix and 1 key")
+    page.click(".prefix a")
+    page.see("main h1", "session:")
+    page.browser.until(lambda: page.texts(".keys tbody a") == ["1:", "2"])
+
+
+def test_a_search_can_be_stopped_and_back_returns_to_the_same_row(page):
+    page.put_all(f"{page.prefix}{number:04}/name" for number in range(1200))
+    page.open("#/all/" + page.prefix)
+    with page.slow_link(60_000):
+        page.fill("match", "*/??7?/n*")
+        page.see("#progress", "Searching")
+        page.click("#stop")
+        page.see("#stop", "Continue")
+    page.click("#stop")
+    page.see("#progress", "1,200 keys searched")
+    page.see("#shown", "Showing 120 keys")
+    page.see(".keys .preview", "x")
+    assert page.browser.run("document.getElementById('delete-prefix').disabled")
+    row = "document.querySelector('.keys tbody').rows[{}].querySelector('a')"
+    for index in (100, 300):
+        page.browser.run(f"{row.format(index)}.focus()")
+        place = "[document.activeElement.textContent, Math.round(document.activeElement.getBoundingClientRect().top)]"
+        before = page.browser.run(place)
+        page.press("Enter", 13, "\r")
+        page.wait("document.querySelector('.value')")
+        page.browser.run("history.back()")
+        page.browser.until(lambda before=before, place=place: page.browser.run(place) == before)
+        if index == 100:
+            page.fill("match", "")
+            page.see("#shown", "the first 200 keys")
+            page.click("#more")
+            page.see("#shown", "the first 400 keys")

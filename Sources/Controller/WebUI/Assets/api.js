@@ -13,27 +13,20 @@ export class Problem extends Error {
   }
 }
 
-/** The path of a key. Throws a Problem for the few keys that no browser can put into an address. */
-export function keyPath(key) {
-  const notApplied = { status: 0, outcome: "not_applied" };
-  if (key === "." || key === "..") {
-    // The URL standard removes these segments, percent-encoded or not, before the request leaves the browser.
-    throw new Problem({
-      title: "This key cannot be used in a browser",
-      detail: `Browsers remove "." and ".." from URLs. Use the kv CLI for these keys.`,
-      ...notApplied,
-    });
-  }
+/** Keys with an empty or dot segment, or with a character that is misread once a proxy has decoded it. */
+const rewritable = /(?:^|\/)\.{0,2}(?:\/|$)|[\0- \x7f%?#;\\]/;
+
+/** The address of a key below `route`. Browsers and proxies normalize paths, so some keys go into the query. */
+export function keyPath(key, route = "kv") {
   try {
-    return `kv/${encodeURIComponent(key)}`;
+    return `${route}/${rewritable.test(key) ? "?key=" : ""}${encodeURIComponent(key)}`;
   } catch {
-    throw new Problem({
-      title: "The key is not valid Unicode",
-      detail: "It contains an unpaired surrogate.",
-      ...notApplied,
-    });
+    throw refusal("The key is not valid Unicode", "It contains an unpaired surrogate.");
   }
 }
+
+/** A problem that the console has found before sending a write. */
+export const refusal = (title, detail) => new Problem({ title, detail, outcome: "not_applied" });
 
 /** A path with its query; parameters that are null, undefined or empty are left out. */
 export function withQuery(path, parameters) {
@@ -42,14 +35,14 @@ export function withQuery(path, parameters) {
     if (value !== null && value !== undefined && value !== "") query.set(name, String(value));
   }
   const text = query.toString();
-  return text ? `${path}?${text}` : path;
+  return text ? `${path}${path.includes("?") ? "&" : "?"}${text}` : path;
 }
 
-function unreachable(error, writes) {
+function unreachable(error, writes, timeout) {
   const late = error?.name === "TimeoutError";
   return new Problem({
     title: late ? "Request timed out" : "Cannot reach the controller",
-    detail: late ? `There was no response within ${callTimeout / 1000} seconds.` : "The connection failed or closed.",
+    detail: late ? `There was no response within ${Math.round(timeout / 1000)} seconds.` : "The connection failed or closed.",
     outcome: writes ? "unknown" : undefined,
   });
 }
@@ -58,6 +51,8 @@ function problemOf(response, body, text, writes) {
   const described = body && typeof body === "object" ? body : {};
   // Without a statement by the cluster only a refusal (4xx) proves that a write did not happen.
   const assumed = response.status >= 500 ? "unknown" : "not_applied";
+  if (described.detail?.startsWith("the key is empty") && response.url.includes("/?key="))
+    described.detail = "This key needs version 0.6.0 on every node. Finish the upgrade, or use the kv CLI.";
   return new Problem({
     ...described,
     title: described.title || response.statusText || `HTTP status ${response.status}`,
@@ -71,9 +66,11 @@ function problemOf(response, body, text, writes) {
  * Calls the API and returns {status, headers, body, milliseconds}, body being parsed JSON or null.
  * Throws Problem, or the caller's AbortError when `signal` ends the call. Nothing is ever retried.
  */
-export async function call(path, { method = "GET", headers = {}, json, signal, acceptAnyStatus = false } = {}) {
+export async function call(path, { method = "GET", headers = {}, json, bytes, signal, acceptAnyStatus } = {}) {
   const writes = method !== "GET";
-  const limit = AbortSignal.timeout(callTimeout);
+  // An upload gets time for 100 kB a second.
+  const timeout = callTimeout + Math.round((bytes?.length ?? 0) / 100);
+  const limit = AbortSignal.timeout(timeout);
   const init = {
     method,
     headers: { Accept: "application/json", ...headers },
@@ -83,6 +80,9 @@ export async function call(path, { method = "GET", headers = {}, json, signal, a
   if (json !== undefined) {
     init.headers["Content-Type"] = "application/json";
     init.body = JSON.stringify(json);
+  } else if (bytes) {
+    init.headers["Content-Type"] = "application/octet-stream";
+    init.body = bytes;
   }
   const started = performance.now();
   let response, text;
@@ -91,7 +91,7 @@ export async function call(path, { method = "GET", headers = {}, json, signal, a
     text = await response.text();
   } catch (error) {
     if (signal?.aborted) throw error;
-    throw unreachable(error, writes);
+    throw unreachable(error, writes, timeout);
   }
   let body = null;
   let readable = true;

@@ -1,32 +1,44 @@
-// Somebody else changed a key while its value was edited: both texts, and a choice that loses neither by accident.
+// Somebody else changed a key while it was edited: both records, and a choice that loses neither by accident.
 
 import { compare } from "./compare.js";
 import { button, el } from "./dom.js";
+import { describeExpiry } from "./expiry.js";
+import { isExpired } from "./keystate.js";
+import { expiryOf } from "./record.js";
+import { bytesOf } from "./text.js";
+
+function titleOf(base, theirs) {
+  if (theirs) return "Not saved: another client changed this key";
+  return isExpired(base) ? "Not saved: this key has expired" : "Not saved: another client deleted this key";
+}
 
 /**
- * `theirs` is the stored record, or null when the key was deleted; `mine()` returns the text in the editor.
- * Returns {place, update}; call `update` when that text changes.
+ * `base` is the record that was edited, and `theirs` the stored one, or null. `mine()` returns the editor's
+ * {bytes, expiry}. Returns {place, update}; call `update` when those change.
  */
-export function conflict({ theirs, mine, onTake, onWrite }) {
-  const binary = `(${theirs?.redis?.summary ?? "binary value"})`;
+export function conflict({ base, theirs, mine, onTake, onWrite }) {
   const stored = theirs
-    ? { title: `Theirs (version ${theirs.version})`, text: theirs.encoding ? binary : theirs.value }
-    : { title: "Theirs (deleted)", text: null };
+    ? { title: `Theirs (version ${theirs.version})`, bytes: bytesOf(theirs), note: describeExpiry(expiryOf(theirs)) }
+    : { title: "Theirs (deleted)", bytes: null };
   const panes = el("div");
-  const update = () => panes.replaceChildren(compare(stored, { title: "Yours (not saved)", text: mine() }));
+  const update = () => {
+    const { bytes, expiry } = mine();
+    panes.replaceChildren(compare(stored, { title: "Yours (not saved)", bytes, note: describeExpiry(expiry) }));
+  };
   update();
-  const title = `Not saved: another client ${theirs ? "changed" : "deleted"} this key`;
+  const expiry = theirs?.expires_at === base?.expires_at ? "" : "Its expiry has changed. ";
+  const overwrite = theirs ? `Overwrite version ${theirs.version}` : "Recreate the key";
   const place = el(
     "div",
     { className: "notice conflict", data: { tone: "warn" } },
-    el("p", { className: "notice-title", textContent: title }),
-    theirs && el("p", { textContent: "To keep both changes, merge them in the editor before you overwrite." }),
+    el("p", { className: "notice-title", textContent: titleOf(base, theirs) }),
+    theirs && el("p", { textContent: `${expiry}To keep both changes, merge them in the editor before you overwrite.` }),
     panes,
     el(
       "div",
       { className: "row" },
       button("Discard my changes", onTake, { id: "take" }),
-      button(theirs ? `Overwrite version ${theirs.version}` : "Recreate the key", onWrite, { id: "overwrite" }),
+      onWrite && button(overwrite, onWrite, { id: "overwrite" }),
     ),
   );
   return { place, update };

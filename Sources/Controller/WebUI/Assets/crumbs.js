@@ -4,17 +4,17 @@ import { el, link } from "./dom.js";
 import { visible } from "./format.js";
 import { toFolder } from "./route.js";
 
-/** The folder that a key or prefix lies in: everything up to the last slash. */
-export const folderOf = (key) => key.slice(0, key.lastIndexOf("/") + 1);
+/** The folder that a key or prefix lies in: everything up to the last delimiter. */
+export const folderOf = (key, delimiter = "/") => key.slice(0, key.lastIndexOf(delimiter) + 1);
 
-/** Elements for the heading of `key`; the part behind its last slash is where one is. */
-export function crumbs(key) {
-  const parts = key.split("/");
+/** Elements for the heading of `key`; the part behind its last delimiter is where one is. */
+export function crumbs(key, delimiter = "/") {
+  const parts = key.split(delimiter);
   const last = parts.pop();
   let path = "";
   const links = parts.map((part) => {
-    path += `${part}/`;
-    return link(`${visible(part)}/`, toFolder(path));
+    path += part + delimiter;
+    return link(visible(part) + delimiter, toFolder(path, delimiter));
   });
   return [...links, last ? el("span", { textContent: visible(last) }) : null];
 }

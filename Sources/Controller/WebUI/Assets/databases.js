@@ -2,7 +2,7 @@
 
 import { button, el, link } from "./dom.js";
 import { databaseOf, findDatabases, pagesOf, spacesOf } from "./internals.js";
-import { keyList } from "./keys.js";
+import { keyList } from "./keylist.js";
 import { cluster } from "./live.js";
 import { showNotice, showProblem } from "./notice.js";
 import { toFolder, toRedis } from "./route.js";
@@ -94,10 +94,12 @@ async function showKeys(place, name, number, signal) {
     if (!space) return showNotice(problems, { tone: "warn", title: "The database is being restored, or is corrupt" });
     let [current, timer] = [null, null];
     const render = () => {
+      const resumes = current === null;
       current?.abort();
       current = new AbortController();
       const prefix = space + filter.value.replaceAll("%", "%25");
-      list.replaceChildren(...keyList(prefix, true, AbortSignal.any([signal, current.signal]), space));
+      const options = { base: space, resumes, signal: AbortSignal.any([signal, current.signal]) };
+      list.replaceChildren(...keyList({ prefix }, options));
     };
     filter.addEventListener("input", () => {
       clearTimeout(timer);

@@ -108,3 +108,9 @@ export function ranges(numbers, limit = 12) {
   const named = runs.slice(0, limit).map(([first, last]) => (first === last ? `${first}` : `${first}–${last}`));
   return named.join(", ") + (runs.length > limit ? ", …" : "");
 }
+
+/** One word of a shell command. Control characters are escaped, because copying them from a page could change them. */
+export function shellQuoted(text) {
+  const escape = (character) => `'$'\\${character.charCodeAt(0).toString(8).padStart(3, "0")}''`;
+  return `'${text.replaceAll("'", "'\\''").replace(/[\0-\x1f\x7f]/g, escape)}'`;
+}

@@ -1,7 +1,7 @@
 // The names of the records of Redis databases, which docs/maintainers/redis-internals.md specifies. The HTTP API treats them as
 // ordinary keys, and applications may use the same hash tags, so most names do not prove that there is a database.
 
-import { call, withQuery } from "./api.js";
+import { call, keyPath, withQuery } from "./api.js";
 
 const tag = "\\{[a-z0-9_-]{1,32}\\}";
 const hex = "[0-9a-f]";
@@ -21,6 +21,10 @@ const envelope = "\xffkvredis";
 
 /** `{NAME}`, or undefined. */
 export const databaseOf = (key) => tagged.exec(key)?.[0];
+
+/** Whether the value is a Redis collection or internal record, which is valid only together with other records. */
+export const hasEnvelope = (key, bytes) =>
+  tagged.test(key) && String.fromCharCode(...bytes.subarray(0, envelope.length)) === envelope;
 
 /** Whether whole databases can start with the prefix. Any other prefix that matches internal records asks for them. */
 export const mayCoverDatabases = (prefix) => /^(?:\{[a-z0-9_-]*\}?)?$/.test(prefix);
@@ -57,7 +61,7 @@ export async function* pagesOf(query, signal) {
 /** The root record with one character for each byte, or null if the database has none. */
 export async function rootOf(database, signal) {
   try {
-    const { body } = await call(`kv/${encodeURIComponent(`${database}!root`)}`, { signal });
+    const { body } = await call(keyPath(`${database}!root`), { signal });
     return body.encoding && atob(body.value).startsWith(envelope) ? atob(body.value) : null;
   } catch (error) {
     if (error.code === "not_found") return null;

@@ -53,6 +53,7 @@ export function show(place, { name: key, signal }) {
   );
   const valuePlace = el("div", { className: "value-place" });
   const [news, answer] = [0, 1].map(() => el("div", { className: "answer", aria: { role: "status" } }));
+  const done = el("div", { id: "done", aria: { role: "status" } });
   const below = el("div", { className: "below" });
   const similar = el("p", { className: "notice similar" });
   const source = nodeSelector("read-from", signal);
@@ -60,6 +61,7 @@ export function show(place, { name: key, signal }) {
   const members = membersPanel({ source, signal, onShow: (node) => showLocalValue(below, shown, node) });
   place.append(
     head,
+    done,
     similar,
     el(
       "div",
@@ -75,6 +77,7 @@ export function show(place, { name: key, signal }) {
     place: valuePlace,
     news,
     answer,
+    done,
     reload,
     onDone: renderValue,
     onWritten: (body) => {
@@ -101,10 +104,8 @@ export function show(place, { name: key, signal }) {
 
   function renderValue() {
     const { record, editing, problem } = shown;
-    // Browsers remove these two names from addresses; they are read in another way and changed with the command.
-    const nameless = key === "." || key === "..";
     if (editing) return;
-    if (record === null && may("write") && !nameless) return change.edit();
+    if (record === null && may("write")) return change.edit();
     if (!record)
       return valuePlace.replaceChildren(
         el("h2", { textContent: "Value" }),
@@ -122,18 +123,8 @@ export function show(place, { name: key, signal }) {
       follow.setAttribute("aria-pressed", String(following));
       if (following) reload();
     });
-    const maySave = may("write") && !nameless && !problem;
-    valuePlace.replaceChildren(
-      valueView(record),
-      valueActions({ key, record, maySave, onEdit: change.edit, onDelete: change.erase, more: [follow] }),
-    );
-    if (nameless)
-      valuePlace.append(
-        el("p", {
-          className: "quiet",
-          textContent: "Browsers cannot put this key in a URL. Use the kv CLI to change it.",
-        }),
-      );
+    const actions = valueActions({ key, record, change: may("write") && !problem && change, more: [follow] });
+    valuePlace.replaceChildren(valueView(record), actions);
   }
 
   /** Without enough nodes the newest copy that answers is shown, as what it is. */

@@ -4,7 +4,7 @@ import { call, withQuery } from "./api.js";
 import { withoutInternalRecords } from "./internals.js";
 import { describeEntries } from "./redis.js";
 
-const pageSize = 200;
+export const pageSize = 200;
 const previewBytes = 120;
 
 /** Older releases cut no previews; their listings have neither values nor sizes, since values would come whole. */
@@ -13,11 +13,13 @@ let hasPreviews = true;
 async function page(query, cursor, signal) {
   for (;;) {
     try {
-      const preview = hasPreviews ? previewBytes : null;
-      const { body } = await call(withQuery("keys", { ...query, limit: pageSize, cursor, preview }), { signal });
+      // With previews, a search would read the values of all the keys that it skips.
+      const preview = hasPreviews && !query.match ? previewBytes : null;
+      const { body } = await call(withQuery("keys", { limit: pageSize, ...query, cursor, preview }), { signal });
       return await withoutInternalRecords(body, query.prefix, signal);
     } catch (error) {
-      if (error.code !== "unknown_parameter" || !hasPreviews) throw error;
+      if (error.code === "unknown_parameter" && query.match) error.detail = "Searching needs version 0.6.0 on every node.";
+      if (error.code !== "unknown_parameter" || !hasPreviews || query.match) throw error;
       hasPreviews = false;
     }
   }
@@ -33,8 +35,9 @@ function inKeyOrder(left, right) {
 }
 
 /**
- * The next {entries, cursor, missing} for `query`, which is {prefix, delimiter}. Entries are keys and nested prefixes
- * ({key, isPrefix}) in key order. `missing` lists the partitions that did not respond. Empty pages are skipped.
+ * The next {entries, cursor, missing, scanned} for `query`, which is {prefix, delimiter, match}. Entries are keys and
+ * nested prefixes ({key, isPrefix}) in key order. `missing` lists the partitions that did not respond. Empty pages are
+ * skipped, except in a search, which reports its progress.
  */
 export async function nextPage(query, cursor, signal) {
   const missing = new Set();
@@ -44,7 +47,8 @@ export async function nextPage(query, cursor, signal) {
     cursor = body.next_cursor;
     await describeEntries(body.keys, signal);
     const entries = [...body.keys, ...(body.prefixes ?? []).map((key) => ({ key, isPrefix: true }))];
-    if (entries.length || !cursor) return { entries: entries.sort(inKeyOrder), cursor, missing: [...missing] };
+    if (entries.length || !cursor || query.match)
+      return { entries: entries.sort(inKeyOrder), cursor, missing: [...missing], scanned: body.scanned ?? 0 };
   }
 }
 

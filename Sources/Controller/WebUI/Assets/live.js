@@ -127,11 +127,15 @@ export function needAllEvents() {
   loadEvents();
 }
 
+/** A failure is reported by the connection's state, and a new connection asks again. */
+export const loadWho = () =>
+  call("whoami").then(
+    ({ body }) => {
+      Object.assign(cluster.who, body, { isKnown: true });
+      tell();
+    },
+    () => {},
+  );
+
 /** Settles when it is known who looks; older releases don't say, and refuse what isn't allowed. */
-export const whoKnown = call("whoami", { signal: AbortSignal.timeout(2_000) }).then(
-  ({ body }) => {
-    Object.assign(cluster.who, body);
-    tell();
-  },
-  () => {},
-);
+export const whoKnown = Promise.race([loadWho(), new Promise((resolve) => setTimeout(resolve, 2_000))]);

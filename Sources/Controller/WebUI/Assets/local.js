@@ -4,7 +4,7 @@ import { compare } from "./compare.js";
 import { el, panel } from "./dom.js";
 import { showProblem } from "./notice.js";
 import { readFrom } from "./record.js";
-import { printable } from "./text.js";
+import { bytesOf, printable } from "./text.js";
 import { valueView } from "./value.js";
 
 /** Shows the local value on `node`, next to `record` if their versions differ. */
@@ -15,7 +15,10 @@ export async function showLocalValue(place, { key, record, signal }, node) {
   try {
     const local = await readFrom(key, node, signal);
     note.textContent = `Version ${local.version}. A local read does not contact other replicas, so it may be stale.`;
-    const side = (title, each) => ({ title: `${title} (version ${each.version})`, text: printable(each) });
+    const side = (title, each) => ({
+      title: `${title} (version ${each.version})`,
+      bytes: bytesOf(each.redis ? { value: printable(each) } : each),
+    });
     const differs = record && record.version !== local.version;
     content.append(differs ? compare(side("Shown above", record), side(`On ${node}`, local)) : valueView(local));
   } catch (error) {

@@ -4,6 +4,7 @@ import * as overview from "./overview.js";
 import { signIn, startLive } from "./connection.js";
 import { byId, el, setAttribute, setData, setText } from "./dom.js";
 import { visible } from "./format.js";
+import { startIdentity } from "./identity.js";
 import { cluster, isDisconnected, watch, whoKnown } from "./live.js";
 import { parse, toFolder } from "./route.js";
 import { startSearch } from "./search.js";
@@ -15,13 +16,15 @@ const views = {
   overview: async () => overview,
   all: () => import("./keys.js"),
   keys: () => import("./keys.js"),
+  colon: () => import("./keys.js"),
   key: () => import("./key.js"),
   redis: () => import("./databases.js"),
   nodes: () => import("./nodes.js"),
   node: () => import("./node.js"),
   events: () => import("./events.js"),
 };
-const titles = { overview: "Overview", all: "Keys", keys: "Keys", redis: "Redis", nodes: "Nodes", events: "Events" };
+const sections = { all: "keys", colon: "keys", key: "keys", node: "nodes" };
+const titles = { overview: "Overview", keys: "Keys", redis: "Redis", nodes: "Nodes", events: "Events" };
 const connections = {
   connecting: "connecting",
   live: "live",
@@ -47,7 +50,7 @@ async function load(view) {
 }
 
 async function showView(first) {
-  const { view, name } = parse(location.hash);
+  const { view, name, match } = parse(location.hash);
   const place = byId("view");
   leave?.abort();
   leave = new AbortController();
@@ -55,8 +58,8 @@ async function showView(first) {
   const show = await load(view);
   if (signal.aborted) return;
   place.replaceChildren();
-  show(place, { view, name, signal });
-  const section = { all: "keys", key: "keys", node: "nodes" }[view] ?? view;
+  show(place, { view, name, match, signal });
+  const section = sections[view] ?? view;
   for (const link of byId("views").querySelectorAll("a")) {
     if (link.dataset.view === section) link.setAttribute("aria-current", "page");
     else link.removeAttribute("aria-current");
@@ -72,7 +75,7 @@ function renderHeader() {
   const name = cluster.health?.cluster || "Key-value store";
   const { view, name: shown } = parse(location.hash);
   setText(byId("cluster-name"), name);
-  const title = `${visible(shown) || titles[view]} · ${name}`;
+  const title = `${visible(shown) || titles[sections[view] ?? view]} · ${name}`;
   if (document.title !== title) document.title = title;
   setText(byId("connection"), connections[cluster.connection]);
   setData(document.body, "connection", cluster.connection);
@@ -131,6 +134,7 @@ byId("skip").addEventListener("click", (event) => {
 byId("sign-in").addEventListener("click", signIn);
 window.addEventListener("hashchange", navigate);
 startSearch();
+startIdentity();
 showView(true);
 startLive();
 // With all views at hand, the page stays whole when the controller goes away.

@@ -11,7 +11,7 @@ const outcomes = {
 export function showNotice(place, { tone, title, detail, actions = [] }) {
   const box = el(
     "div",
-    { className: "notice", data: { tone } },
+    { className: "notice", tabIndex: -1, data: { tone } },
     el("p", { className: "notice-title", textContent: title }),
   );
   if (detail) box.append(el("p", { textContent: detail }));

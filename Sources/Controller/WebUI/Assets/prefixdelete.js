@@ -3,7 +3,7 @@
 import { call, withQuery } from "./api.js";
 import { question } from "./dialog.js";
 import { button, el, setText } from "./dom.js";
-import { plural, visible } from "./format.js";
+import { plural, shellQuoted, visible } from "./format.js";
 import {
   cursorAfter,
   databaseOf,
@@ -37,6 +37,12 @@ async function redisUnder(prefix, signal) {
 /** The position after a database's internal records, where its Redis keys start. */
 const firstValue = (database) => cursorAfter(`${database}!\u{10ffff}`);
 
+function saveCommand(prefix) {
+  const url = new URL(".", document.baseURI).href;
+  const time = new Date().toISOString().replace(/\D/g, "").slice(0, 14);
+  return `kv snapshot save --url ${shellQuoted(url)} --prefix=${shellQuoted(prefix)} deleted-${time}.kvsnap`;
+}
+
 async function confirmed(place, prefix, isDatabase, signal) {
   // One request counts for about a second, which is enough to show the scale.
   const { body } = await call(withQuery("count", { prefix, cursor: isDatabase ? firstValue(prefix) : null }), { signal });
@@ -53,7 +59,8 @@ async function confirmed(place, prefix, isDatabase, signal) {
     action: "Delete",
     content: [
       el("p", {}, el("bdi", { className: "mono break", textContent: `“${visible(prefix)}”` })),
-      el("p", { className: "quiet", textContent: `${scope} This cannot be undone.` }),
+      el("p", { className: "quiet", textContent: `${scope} This cannot be undone. To keep a copy, first run:` }),
+      el("pre", { id: "save-command", className: "value command", tabIndex: 0 }, saveCommand(prefix)),
     ],
   });
 }

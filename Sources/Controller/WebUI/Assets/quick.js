@@ -1,13 +1,14 @@
 // The overview's forms: write a key, read it from a chosen node, and list the keys.
 
 import { button, el, link, panel, whileBusy } from "./dom.js";
-import { lasting, plural, visible } from "./format.js";
+import { lasting, moment, plural, visible } from "./format.js";
 import { cluster, may, watch } from "./live.js";
 import { showNotice, showProblem } from "./notice.js";
-import { placeOf, read, write } from "./record.js";
+import { expiryOf, placeOf, read, write } from "./record.js";
 import { toFlatList, toFolder, toKey } from "./route.js";
 import { nodeSelector } from "./selector.js";
 import { bytesOf, printable, shownBytes } from "./text.js";
+import { resultOf, undoButton } from "./undo.js";
 
 const field = (tag, id, label, props) =>
   el(tag, {
@@ -62,13 +63,13 @@ function writePanel(signal, onWritten) {
 
   /** Writes on condition that the key is still `seen`, or absent if that is null. */
   async function save(key, seen) {
-    const expiresAt = seen?.expires_at;
-    const change = { value: value.value, version: seen?.version, expiry: expiresAt ? "keep" : null, expiresAt };
+    const change = { bytes: bytesOf({ value: value.value }), version: seen?.version, expiry: expiryOf(seen) };
     try {
       const { body, milliseconds } = await write(key, change);
       const acks = plural(body.acks, "replica");
       const detail = `Version ${body.version}, acknowledged by ${acks} in ${lasting(milliseconds)}.`;
-      showNotice(result, { tone: "ok", title: `Wrote ${visible(key)}`, detail, actions: [openKey(key)] });
+      const undo = seen && undoButton(result, { key, before: seen, after: await resultOf(key, change, body), signal });
+      showNotice(result, { tone: "ok", title: `Wrote ${visible(key)}`, detail, actions: [undo, openKey(key)] });
       onWritten(key);
     } catch (error) {
       const current = error.code === "condition_failed" && (await read(key, null, signal));
@@ -77,6 +78,7 @@ function writePanel(signal, onWritten) {
       showRecord(result, current, {
         tone: "warn",
         title: `Not written: ${visible(key)} already has a value`,
+        detail: current.expires_at && `It expires at ${moment(current.expires_at)}, even if you overwrite it.`,
         actions: current.redis ? [openKey(key)] : [overwrite, openKey(key)],
       });
     }

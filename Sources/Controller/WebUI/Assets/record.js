@@ -1,7 +1,7 @@
 // Reads and writes one key by way of the nodes that hold it.
 
-import { call, keyPath, Problem, withQuery } from "./api.js";
-import { databaseOf, hasInternalRecords, isInternal } from "./internals.js";
+import { call, keyPath, refusal, withQuery } from "./api.js";
+import { databaseOf, hasEnvelope, hasInternalRecords, isInternal } from "./internals.js";
 import { described } from "./redis.js";
 
 /** How long the first node may be silent until a second one is asked as well. */
@@ -18,9 +18,6 @@ const elsewhere = [
   "timeout",
   "no_quorum",
 ];
-
-/** The browser's own names for segments that vanish from addresses. */
-const isDots = (key) => key === "." || key === "..";
 
 /** What the server's clock says beyond this one's, in milliseconds. */
 let clockAhead = 0;
@@ -68,17 +65,7 @@ export const placeOf = async (key, signal) => (await call(withQuery("map", { key
 /** Whom to ask about a key, the best first. */
 export const askable = (place) => [...new Set([place?.leader, ...(place?.replicas ?? [])].filter(Boolean)), null];
 
-async function readDots(key, node, signal) {
-  const json = { operations: [{ op: "get", key }] };
-  const { body, headers } = await call(withQuery("batch", { node }), { method: "POST", json, signal });
-  const [result] = body.results;
-  if (result.status === 404) return null;
-  if (result.status >= 400) throw new Problem(result);
-  return { ...result, servedBy: headers.get("KV-Served-By") ?? "" };
-}
-
 async function readStored(key, place, signal, node) {
-  if (isDots(key)) return readDots(key, node, signal);
   try {
     const { body, headers } = await ask(keyPath(key), {}, node ? [node] : askable(place), signal);
     const date = Date.parse(headers.get("Date"));
@@ -127,36 +114,41 @@ export async function replicasOf(key, place, signal) {
   }
 }
 
-async function rejectInternalRecord(key) {
+/** Throws if the key, or `bytes` as its value, is part of a Redis database's structure. */
+export async function rejectInternalRecord(key, bytes) {
   // The root does not exist until the first flush, so its database is recognized by its other records.
   const isRoot = key === `${databaseOf(key)}!root` && (await hasInternalRecords(key.slice(0, -4)));
-  if (!isRoot && !(await isInternal(key))) return;
-  const detail = "Changing it would corrupt the database. Use a Redis client.";
-  throw new Problem({ title: "This is an internal record of a Redis database", detail, outcome: "not_applied" });
+  if (!isRoot && !(bytes && hasEnvelope(key, bytes)) && !(await isInternal(key))) return;
+  throw refusal(
+    "This is an internal record of a Redis database",
+    "Changing it would corrupt the database. Use a Redis client.",
+  );
 }
 
 /** Condition for a change: the version that was seen, or that there was none. */
 const condition = (version) => (version ? { "If-Match": `"${version}"` } : { "If-None-Match": "*" });
 
+/** The expiry of a write that keeps that of `record`. */
+export const expiryOf = (record) => (record?.expires_at ? { at: record.expires_at } : null);
+
 /**
- * Writes a value if the key still has `version`; null means no value. `expiry` is "keep", null for never, or seconds.
- * Nodes of an older release know neither traces nor kept expiries. They refuse them before anything is written, so the
+ * Writes `bytes` if the key still has `version`, or is absent if there is none. `expiry` is null for never, {ttl} in
+ * seconds or {at} in milliseconds since 1970.
+ * Nodes of an older release know neither traces nor expiry times. They refuse them before anything is written, so the
  * request can be sent again without.
  */
-export async function write(key, { value, version, expiry, expiresAt, leader }) {
-  await rejectInternalRecord(key);
-  const json = { value };
-  if (expiry === "keep") json.keep_ttl = true;
-  else if (expiry) json.ttl = expiry;
-  const parameters = { node: leader, trace: true };
+export async function write(key, { bytes, version, expiry, leader }) {
+  await rejectInternalRecord(key, bytes);
+  if (expiry?.at <= serverNow()) throw refusal("The expiry time has passed", "The value would be deleted immediately.");
+  const parameters = { node: leader, trace: true, ttl: expiry?.ttl, expires_at: expiry?.at };
   for (;;) {
     try {
-      return await call(withQuery(keyPath(key), parameters), { method: "PUT", headers: condition(version), json });
+      return await call(withQuery(keyPath(key), parameters), { method: "PUT", headers: condition(version), bytes });
     } catch (error) {
       if (error.code === "unknown_parameter" && parameters.trace) delete parameters.trace;
-      else if (error.code === "malformed_json" && json.keep_ttl) {
-        delete json.keep_ttl;
-        json.ttl = Math.max(0.001, (expiresAt - serverNow()) / 1000);
+      else if (error.code === "unknown_parameter" && parameters.expires_at) {
+        delete parameters.expires_at;
+        parameters.ttl = Math.max(0.001, (expiry.at - serverNow()) / 1000);
       } else if (
         ["unknown_node", "node_unreachable"].includes(error.code) &&
         error.outcome === "not_applied" &&
@@ -166,6 +158,13 @@ export async function write(key, { value, version, expiry, expiresAt, leader }) 
       else throw error;
     }
   }
+}
+
+/** Changes only the expiry, without uploading the value. Without `ttl`, the key never expires. */
+export async function setExpiry(key, version, ttl) {
+  await rejectInternalRecord(key);
+  const request = ttl ? { method: "PUT", json: { ttl } } : { method: "DELETE" };
+  return call(keyPath(key, "ttl"), { ...request, headers: condition(version) });
 }
 
 /** Deletes a key if it still has `version`. */

@@ -12,22 +12,35 @@ const safely = (make) => {
   }
 };
 
-export const toFolder = (prefix) => safely(() => `#/keys/${path(prefix)}`);
-export const toFlatList = (prefix) => safely(() => `#/all/${path(prefix)}`);
+/** The list views, and the delimiter by which each groups its keys. */
+export const delimiters = { all: null, keys: "/", colon: ":" };
+
+export const toList = (view, prefix, match = "") =>
+  safely(() => `#/${view}/${path(prefix)}${match && `?match=${encodeURIComponent(match)}`}`);
+export const toFolder = (prefix, delimiter = "/") => toList(delimiter === ":" ? "colon" : "keys", prefix);
+export const toFlatList = (prefix) => toList("all", prefix);
 export const toKey = (key) => safely(() => `#/key/${encodeURIComponent(key)}`);
 export const toRedis = (name) => `#/redis/${path(name)}`;
 export const toNode = (name) => `#/nodes/${encodeURIComponent(name)}`;
 
-/** What an address shows: {view, name}; an address that is none shows the overview. */
-export function parse(hash) {
-  const [, view = "", rest = ""] = /^#\/([a-z]*)\/?(.*)$/s.exec(hash) ?? [];
-  let name = rest;
+function decoded(text) {
   try {
-    name = decodeURIComponent(rest);
+    return decodeURIComponent(text);
   } catch {
     // A broken escape is taken as it stands.
+    return text;
   }
+}
+
+/** What an address shows: {view, name, match}; an address that is none shows the overview. */
+export function parse(hash) {
+  const [, view = "", rest = ""] = /^#\/([a-z]*)\/?(.*)$/s.exec(hash) ?? [];
+  if (Object.hasOwn(delimiters, view)) {
+    const [name, match = ""] = rest.split("?match=").map(decoded);
+    return { view, name, match };
+  }
+  const name = decoded(rest);
   if (view === "key" && name) return { view: "key", name };
   if (view === "nodes" && name) return { view: "node", name };
-  return { view: ["all", "keys", "redis", "nodes", "events"].includes(view) ? view : "overview", name };
+  return { view: ["redis", "nodes", "events"].includes(view) ? view : "overview", name };
 }

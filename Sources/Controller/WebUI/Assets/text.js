@@ -10,6 +10,20 @@ export const bytesOf = ({ value, encoding }) =>
     ? Uint8Array.from(atob(value), (character) => character.charCodeAt(0))
     : new TextEncoder().encode(value);
 
+export const sameBytes = (a, b) => a.length === b.length && a.every((byte, index) => byte === b[index]);
+
+/** The bytes as text, or null if they are not UTF-8. */
+export function textOf(bytes) {
+  try {
+    return new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(bytes);
+  } catch {
+    return null;
+  }
+}
+
+/** Deeper levels are not indented further, so that the result stays in proportion to the text. */
+const deepestIndent = 32;
+
 /**
  * JSON in lines, or null when the text is none. It is set out by its signs and not by parsing it, so that numbers which
  * are too large for JavaScript stay as they are.
@@ -22,7 +36,7 @@ export function prettyJson(text) {
     return null;
   }
   let depth = 0;
-  const line = (change) => `\n${"  ".repeat((depth += change))}`;
+  const line = (change) => `\n${"  ".repeat(Math.min((depth += change), deepestIndent))}`;
   return text.replace(/"(?:[^"\\]|\\.)*"|[{[]\s*[}\]]|[{}[\],:]|\s+/g, (part) => {
     if (/^\s/.test(part)) return "";
     if (part === "{" || part === "[") return part + line(1);
