@@ -8,14 +8,15 @@ struct RotateToken: AsyncParsableCommand {
         commandName: "rotate", abstract: "Replace a token with one of the same permissions and prefix, and print it.",
         discussion: "The old token is revoked immediately, unless you add --overlap.")
 
-    @OptionGroup var options: TokenOptions
+    // There is no --config: a machine's files may have an outdated scope, and miss the token that is valid now.
+    @OptionGroup var target: TargetOptions
     @Argument(help: "The token's name.") var name: String
 
-    @Flag(help: "Keep the old token valid until you revoke it with the printed command. Needs --url or KV_URL.")
+    @Flag(help: "Keep the old token valid until you revoke it with the printed command.")
     var overlap = false
 
     func run() async throws {
-        let store: any TokenStore = try options.store()
+        let store = ClusterTokens(target)
         let tokens: [TokensDocument.Token] = try await store.tokens(named: name)
         guard let old = tokens.first, let rights = Grant.Rights(rawValue: old.rights) else {
             throw CommandFailure(.error, "there is no token '\(name)'; run `kv security list` to see the names")
@@ -32,13 +33,11 @@ struct RotateToken: AsyncParsableCommand {
             try await store.add(name, rights: rights, prefix: prefix)
             return Output.note("revoked \(counted(tokens.count, "old token")); the new one has \(old.scope)\(reminder)")
         }
-        guard let cluster = store as? ClusterTokens else {
-            throw CommandFailure(.error, "--overlap needs --url, because tokens.json holds one token for each name")
-        }
-        try await cluster.addAlongside(name, rights: rights, prefix: prefix)
-        Output.note("the new token has \(old.scope)\(reminder). Once all clients use it, revoke the old one:")
+        try await store.addAlongside(name, rights: rights, prefix: prefix)
+        let others: String = tokens.count == 1 ? "one" : "ones"
+        Output.note("the new token has \(old.scope)\(reminder). Once all clients use it, revoke the old \(others):")
         for id in tokens.compactMap(\.id) {
-            Output.note("  " + options.target.addingURL("kv security remove \(name) --id \(id)"))
+            Output.note("  " + target.addingURL("kv security remove \(name) --id \(id)"))
         }
     }
 }

@@ -49,11 +49,12 @@ class ReplacingTests(Case):
         self.assertNotRegex(log.read_text(), f"mistyped-secret|{first}")
 
         self.assertEqual(self.scope(second), ("write", "bill/"))
-        self.assertEqual(self.scope(self.kv("security", "rotate", "billing")), ("write", "bill/"))
+        # The files of this configuration know no token that was added through the cluster.
+        self.shell("sed 's,/data/,/elsewhere/,' cluster.json >outdated.json && ! cmp cluster.json outdated.json")
+        third, _ = self.shell("KV_CONFIG=outdated.json kv security rotate billing")
+        self.assertEqual(self.scope(third), ("write", "bill/"))
         self.await_token(second, valid=False)
-        self.assertEqual(
-            self.scope(self.kv("security", "rotate", "billing", "--config", "cluster.json")), ("write", "bill/")
-        )
+        self.kv("security", "rotate", "billing", "--config", "outdated.json", fails="Unknown option")
         token, note = self.shell("kv security add billing")
         self.assertEqual(self.scope(token), ("read", ""))
         self.assertRegex(note, "from write permission for the prefix .bill/. to read permission for all keys")
