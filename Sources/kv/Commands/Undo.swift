@@ -73,11 +73,13 @@ struct Undo: AsyncParsableCommand {
     }
 
     private func confirm() throws(CommandFailure) {
-        if isatty(STDIN_FILENO) == 1, Terminal.Stream.error.isTerminal {
-            Terminal.write(Array("Undo this? [y/N] ".utf8), to: .error)
-            if ["y", "yes"].contains(readLine()?.trimming(where: \.isWhitespace).lowercased()) { return }
+        guard isatty(STDIN_FILENO) == 1, Terminal.Stream.error.isTerminal else {
+            throw CommandFailure(.error, "nothing was changed; to undo this, add --yes")
         }
-        throw CommandFailure(.error, "nothing was changed; to undo this, add --yes")
+        Terminal.write(Array("Undo this? [y/N] ".utf8), to: .error)
+        guard ["y", "yes"].contains(readLine()?.trimming(where: \.isWhitespace).lowercased()) else {
+            throw CommandFailure(.error, "nothing was changed")
+        }
     }
 
     private func printList() throws {
