@@ -163,3 +163,49 @@ def test_redis_records_are_neither_copied_nor_created(page):
         page.click("#target-submit")
         page.see("#done", "internal record of a Redis database")
         assert page.get(target) is None and page.get(key)
+
+
+def test_leaving_a_key_closes_its_delete_dialog(page):
+    key = page.sample()
+    page.open_key(key)
+    page.click("#delete")
+    page.see("#dialog", "Delete this key?")
+    page.go("#/nodes")
+    assert not page.shows("#dialog")
+    assert page.get(key)["value"] == "hello"
+
+
+def test_an_upload_asks_before_it_replaces_typed_text(page):
+    path = pathlib.Path(page.cluster.folder, "upload")
+    path.write_text("file")
+    edit(page, "old")
+    page.fill("value", "draft")
+    page.upload(path)
+    page.answer_dialog("#dialog-cancel")
+    assert typed(page) == "draft"
+    page.upload(path)
+    page.answer_dialog("#dialog-confirm")
+    page.wait("document.getElementById('value').value === 'file'")
+
+
+def test_a_poll_that_overlaps_a_save_reports_no_change(page):
+    key = edit(page, "old", ttl=600)
+    page.browser.run("""{
+        const fetchNow = fetch;
+        window.polls = { held: [], answered: 0, holds: true };
+        window.fetch = async (url, ...rest) => {
+            if (!String(url).includes("replicas")) return fetchNow(url, ...rest);
+            if (polls.holds) await new Promise((resume) => polls.held.push(resume));
+            return fetchNow(url, ...rest).finally(() => polls.answered++);
+        };
+    }""")
+    page.wait("polls.held.length")
+    page.browser.run("polls.holds = false")
+    page.fill("value", "new")
+    page.click("#save")
+    page.see("#done", "Saved")
+    # The poll after the held one starts only when that one has been handled.
+    page.browser.run("polls.answered = -polls.held.length; polls.held.forEach((resume) => resume())")
+    page.wait("polls.answered > 0")
+    assert "just now" not in page.text("main")
+    assert page.get(key)["value"] == "new"

@@ -57,6 +57,7 @@ export function askToCopy(place, shown, isRename) {
   });
   const verb = isRename ? "Rename" : "Copy";
   const { form, field } = keyNameForm({ id: "target", label: `${verb} to`, verb, onSubmit: run, more: [cancel] });
+  form.addEventListener("keydown", (event) => event.key === "Escape" && cancel.click());
   field.value = shown.key;
   place.replaceChildren(form, result);
   field.focus();

@@ -6,6 +6,7 @@ import { bytes as size, visible } from "./format.js";
 import { jsonError } from "./jsonerror.js";
 import { showNotice } from "./notice.js";
 import { bytesOf, prettyJson, sameBytes, textOf } from "./text.js";
+import { confirmDiscard } from "./unsaved.js";
 
 const longestText = 1_000_000;
 
@@ -48,7 +49,7 @@ function valueField(original) {
   }
 
   load(original, "The value");
-  return { field, note, bytes, load };
+  return { field, note, bytes, load, isTyped: () => !sameBytes(bytes(), fixed) };
 }
 
 /** Shows where the field's text is not JSON. Returns whether it is. */
@@ -63,7 +64,7 @@ function checkJson(field, place, actions) {
 }
 
 /** The buttons that format the value or replace it with a file. Their errors go into `warning`. */
-function valueTools({ field, load }, warning) {
+function valueTools({ field, load, isTyped }, warning) {
   const formatButton = button("Format JSON", format, { id: "format", hidden: field.hidden });
   const changed = () => field.form.dispatchEvent(new Event("input"));
 
@@ -74,6 +75,7 @@ function valueTools({ field, load }, warning) {
   }
 
   async function upload(file) {
+    if (isTyped() && !(await confirmDiscard())) return;
     try {
       if (file.size > largestFile) throw new Error(`A value can have at most ${size(largestFile)}.`);
       load(new Uint8Array(await file.arrayBuffer()), visible(file.name));

@@ -42,6 +42,7 @@ export function show(place, { name: key, signal }) {
   };
   let following = false;
   let latestLoad = 0;
+  let finishedLoad = 0;
 
   const detail = el("p");
   const aside = el("p");
@@ -167,6 +168,7 @@ export function show(place, { name: key, signal }) {
     if (signal.aborted || thisLoad !== latestLoad) return;
     if (shown.problem) answer.replaceChildren();
     Object.assign(shown, result);
+    finishedLoad = thisLoad;
     renderHead();
     renderMembers();
     if (!shown.problem || !isCutOff(shown)) renderValue();
@@ -188,9 +190,10 @@ export function show(place, { name: key, signal }) {
     if (following && !shown.editing) return reload();
     if (shown.told === version) return;
     shown.told = version;
+    const absence = isExpired(shown.record) ? "Expired" : "Deleted";
     showNotice(news, {
       tone: "idle",
-      title: version ? `Changed just now: version ${version}` : "Deleted just now",
+      title: version ? `Changed just now: version ${version}` : `${absence} just now`,
       actions: [
         shown.editing
           ? button("Compare with mine", change.compareNow)
@@ -201,7 +204,11 @@ export function show(place, { name: key, signal }) {
 
   async function look() {
     const { record, problem } = shown;
-    shown.replicas = await replicasOf(key, shown.where, signal);
+    const loadOfRecord = finishedLoad;
+    const replicas = await replicasOf(key, shown.where, signal);
+    // Compared with an older record, the user's own save would look like another client's change.
+    if (loadOfRecord !== latestLoad) return;
+    shown.replicas = replicas;
     if (problem) return !shown.replicas.length || isCutOff(shown) ? renderMembers() : reload();
     const latest =
       shown.replicas.find((replica) => replica.role === "leader") ??

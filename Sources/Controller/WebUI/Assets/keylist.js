@@ -31,7 +31,8 @@ function summary({ entries, isComplete, missing }, prefix, match) {
   const counts = [prefixes && plural(prefixes, "prefix", "prefixes"), keys && plural(keys, "key")].filter(Boolean);
   if (counts.length) return `Showing ${isComplete ? "" : "the first "}${counts.join(" and ")}.`;
   if (missing.size) return "No keys were found in the available partitions.";
-  if (match) return isComplete ? `No key matches “${visible(match)}”.` : "No match so far.";
+  const hint = /[*?]/.test(match) ? " A pattern must match the whole key, including its prefix." : "";
+  if (match) return `${isComplete ? `No key matches “${visible(match)}”.` : "No match so far."}${hint}`;
   return prefix ? `No key starts with “${visible(prefix)}”.` : "There are no keys yet.";
 }
 
@@ -57,7 +58,8 @@ export function keyList(query, { base = "", resumes, signal }) {
     toggle.hidden = isComplete;
     setText(toggle, loading ? "Stop" : "Continue");
     setText(progress, `${loading ? "Searching… " : ""}${plural(scanned, "key")} searched.`);
-    if (cursor || isComplete || match) setText(shown, summary(state, query.delimiter ? prefix : prefix.slice(base.length), match));
+    const shownPrefix = query.delimiter ? prefix : prefix.slice(base.length);
+    if (cursor || isComplete || match) setText(shown, summary(state, shownPrefix, match));
     if (!missing.size) return;
     const detail = `${plural(missing.size, "partition")} did not respond: ${ranges(missing)}.`;
     showNotice(warning, { tone: "warn", title: "Keys are missing from this list", detail });

@@ -53,6 +53,8 @@ async function showView(first) {
   const { view, name, match } = parse(location.hash);
   const place = byId("view");
   leave?.abort();
+  // An open question is about the view that ends here.
+  byId("dialog").close();
   leave = new AbortController();
   const { signal } = leave;
   const show = await load(view);
