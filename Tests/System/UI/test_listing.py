@@ -125,6 +125,9 @@ def test_a_search_can_be_stopped_and_back_returns_to_the_same_row(page):
     page.see("#shown", "Showing 120 keys")
     page.see(".keys .preview", "x")
     assert page.browser.run("document.getElementById('delete-prefix').disabled")
+    # Only the visible rows have their previews. A different height would move the rows below them.
+    heights = page.browser.run("[...document.querySelector('.keys tbody').rows].map((row) => row.offsetHeight)")
+    assert len(set(heights[1:-1])) == 1, heights
     row = "document.querySelector('.keys tbody').rows[{}].querySelector('a')"
     for index in (100, 300):
         page.browser.run(f"{row.format(index)}.focus()")
