@@ -9,7 +9,7 @@ public struct Slot: RawRepresentable, Hashable, Comparable, Sendable {
 
     /// Computes the slot of a key. O(key length).
     public init(of key: Key) {
-        let tag = Slot.tag(of: key.bytes)
+        let tag = Slot.tag(of: key.bytes) ?? key.bytes.indices
         rawValue = Slot.crc16(key.bytes[tag]) % UInt16(Slot.count)
     }
 
@@ -18,13 +18,21 @@ public struct Slot: RawRepresentable, Hashable, Comparable, Sendable {
         PartitionID(UInt16(Int(rawValue) / (Slot.count / partitions)))
     }
 
+    /// The indexes of the partitions that can hold keys with this prefix: one if the prefix has a complete hash tag,
+    /// and otherwise all. `partitions` is the partition count. O(prefix length).
+    package static func partitions(matching prefix: [UInt8], of partitions: Int) -> Range<Int> {
+        guard tag(of: prefix) != nil else { return 0..<partitions }
+        let only = Int(Key(unchecked: prefix).partition(of: partitions).rawValue)
+        return only..<only + 1
+    }
+
     public static func < (left: Slot, right: Slot) -> Bool { left.rawValue < right.rawValue }
 
-    /// The bytes between the first `{` and the first `}` after it, if there are any; otherwise the whole key.
-    private static func tag(of bytes: [UInt8]) -> Range<Int> {
+    /// The bytes between the first `{` and the first `}` after it, if there are any.
+    private static func tag(of bytes: [UInt8]) -> Range<Int>? {
         guard let open = bytes.firstIndex(of: UInt8(ascii: "{")),
             let close = bytes[(open + 1)...].firstIndex(of: UInt8(ascii: "}")), close > open + 1
-        else { return bytes.indices }
+        else { return nil }
         return open + 1..<close
     }
 

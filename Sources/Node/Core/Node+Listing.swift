@@ -3,7 +3,7 @@ import KVSystem
 import KVReplication
 import KVPeers
 
-/// Key listing: requests pages from the leaders of all partitions, and merges them.
+/// Key listing: requests pages from the leaders of the partitions that the prefix can match, and merges them.
 extension Node {
     private static let retryMilliseconds: UInt64 = 20
     private static let slowRetryMilliseconds: UInt64 = 200
@@ -17,7 +17,9 @@ extension Node {
 
     private func listAtLeaders(_ request: ListRequest) async -> ListReply {
         let deadline = Clocks.monotonicMilliseconds() + Self.peerRequestTimeoutMilliseconds
-        var remaining = (0..<settings.partitions).map { PartitionID(UInt16($0)) }
+        var remaining = Slot.partitions(matching: request.prefix, of: settings.partitions).map {
+            PartitionID(UInt16($0))
+        }
         var previouslyRemaining: [PartitionID] = []
         var isAnyDiskFull = false
         var merged = LeaderPageMerge(limit: request.limit, partitionCount: settings.partitions)

@@ -26,6 +26,16 @@ import Testing
         #expect(try slot("}foo{bar}") == slot("bar"))
     }
 
+    @Test func `a prefix is narrowed exactly if all its extensions have one slot`() throws {
+        var texts = [""]
+        for _ in 0..<5 { texts = [""] + texts.flatMap { text in ["{", "}", "a", "b"].map { text + $0 } } }
+        for prefix in texts {
+            let slots = try Set(["x", "y", "}", "x}", "{x}", "{y}"].map { Slot(of: try Key(prefix + $0)).rawValue })
+            let expected: Range<Int>? = slots.count == 1 ? slots.first.map { Int($0)..<Int($0) + 1 } : 0..<Slot.count
+            #expect(Slot.partitions(matching: Array(prefix.utf8), of: Slot.count) == expected, "\(prefix)")
+        }
+    }
+
     @Test("partitions are equal ranges of slots", arguments: [1, 2, 64, 16384])
     func partitions(count: Int) {
         let width = Slot.count / count

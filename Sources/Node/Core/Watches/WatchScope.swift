@@ -12,7 +12,7 @@ struct WatchScope: Hashable, Sendable {
 
     /// The indexes of the partitions that can hold the keys, in a cluster with `count` partitions.
     func partitions(outOf count: Int) -> Range<Int> {
-        guard isExactKey else { return 0..<count }
+        guard isExactKey else { return Slot.partitions(matching: prefix, of: count) }
         let only = Int(Key(unchecked: prefix).partition(of: count).rawValue)
         return only..<only + 1
     }
