@@ -5,8 +5,6 @@ import KVPeers
 
 extension Node {
     private static let retryMilliseconds = 50
-    /// Queued changes are combined into reports of about this size.
-    private static let targetReportBytes: Int = 256 << 10
     /// How long to search for the checkpoint (a saved cursor) that a resumed watch refers to, while some nodes do not
     /// respond.
     private static let checkpointLookupMilliseconds: UInt64 = 1_500
@@ -34,23 +32,13 @@ extension Node {
         try Task.checkCancellation()
     }
 
-    private static func report(_ delivery: Watcher.Delivery, to tell: (WatchReport) async throws -> Void) async throws {
+    private static func report(_ delivery: WatchDelivery, to tell: (WatchReport) async throws -> Void) async throws {
         // Keep the batches alive, so that they count against the node's memory limit until the client has received
         // them.
         defer { withExtendedLifetime(delivery) {} }
-        var finalReport: WatchReport = delivery.finalReport
-        var bytes: Int = 0
-        for batch in delivery.batches {
-            if bytes >= targetReportBytes {
-                var part = WatchReport(changes: Swift.exchange(&finalReport.changes, with: []), cursor: delivery.start)
-                part.isBehind = true
-                try await tell(part)
-                bytes = 0
-            }
-            if bytes == 0 { finalReport.changes = batch.changes } else { finalReport.changes += batch.changes }
-            bytes += batch.bytes
-        }
-        try await tell(finalReport)
+        // Each report ends with a position, whose cost grows with the number of partitions.
+        let targetBytes: Int = min(max(32 << 10, 256 * delivery.start.versions.count), 256 << 10)
+        for report in delivery.reports(targetBytes: targetBytes) { try await tell(report) }
     }
 
     public func save(checkpoint: WatchCursor, as id: UInt64) {

@@ -170,6 +170,8 @@ public struct WatchReport: Sendable {
     public var cursor: WatchCursor
     /// Whether the watch is still catching up, or cannot follow one of its partitions.
     package var isBehind: Bool = false
+    /// Whether the report is part of a backlog, of which more follows immediately.
+    package var isPartial: Bool = false
     /// The cache of encoded event IDs that this watcher shares with other watchers at the same cursor, if any.
     var sharedEventIDs: SharedWatchIDs?
 

@@ -42,7 +42,7 @@ final class WatchEventEncoder: Sendable {
     }
 
     private func write(_ event: WatchPositionReporter.PositionEvent, to text: inout ByteBuffer) {
-        let data: String = reportsProgress && event.isBehind ? #"{"behind":true}"# : "{}"
+        let data: String = reportsProgress ? #"{"behind":\#(event.isBehind)}"# : "{}"
         text.writeEvent(event.isReset ? "reset" : "heartbeat", id: event.id, data: Array(data.utf8))
     }
 

@@ -53,7 +53,7 @@ package struct WatchPositionReporter {
         hasChangesSinceLastID = hasChangesSinceLastID || !report.changes.isEmpty
         let now = ContinuousClock.now
         guard
-            report.isReset || report.isBehind != wasBehind || now >= nextHeartbeatAt
+            report.isReset || report.isPartial || report.isBehind != wasBehind || now >= nextHeartbeatAt
                 || now >= nextIDAt && hasChangesSinceLastID
         else {
             return nil

@@ -153,17 +153,21 @@ final class WatchWorld: WatchRoutes {
     }
 
     /// Between two positions without a reset, a client gets exactly the matching changes of the log, in order.
-    private func check(_ delivery: Watcher.Delivery, _ client: Client) {
+    private func check(_ delivery: WatchDelivery, _ client: Client) {
         if client.busyUntil != nil { problems.append("\(client.id) got a delivery while it was busy") }
         client.busyUntil = now + (isLossy && random.below(8) == 0 ? random.below(1_500) : 0)
         client.beganWithReset = client.beganWithReset ?? delivery.finalReport.isReset
-        client.isBehind = delivery.finalReport.isBehind
+        for report in delivery.reports(targetBytes: 1_000) { check(report, client) }
+    }
+
+    private func check(_ report: WatchReport, _ client: Client) {
+        client.isBehind = report.isBehind
         for index in client.scope.partitions(outOf: logs.count) where !client.isBehind && !echoes {
-            if delivery.finalReport.cursor.versions[index] ?? .zero < Self.version(client.committed[index]) {
+            if report.cursor.versions[index] ?? .zero < Self.version(client.committed[index]) {
                 problems.append("\(client.id) is current without the changes from before it connected")
             }
         }
-        let changes = delivery.batches.flatMap(\.changes)
+        let changes = report.changes
         delivered += changes.count
         if !changes.allSatisfy({ client.scope.matches($0.key) }) { problems.append("\(client.id) got another key") }
         client.received += changes
@@ -174,14 +178,14 @@ final class WatchWorld: WatchRoutes {
                 problems.append("\(client.id) got a change after a gap, before the reset")
             }
         }
-        defer { client.cursor = delivery.finalReport.cursor }
-        guard !delivery.finalReport.isReset else {
+        defer { client.cursor = report.cursor }
+        guard !report.isReset else {
             client.resets += 1
             client.received = []
             return
         }
         for index in client.scope.partitions(outOf: logs.count) {
-            let (from, to) = (client.cursor.versions[index], delivery.finalReport.cursor.versions[index])
+            let (from, to) = (client.cursor.versions[index], report.cursor.versions[index])
             guard from != to else { continue }
             guard let from, let to, from < to else { return problems.append("\(client.id) jumped without a reset") }
             let isCovered = { (change: ChosenChange) in

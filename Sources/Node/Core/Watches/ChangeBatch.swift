@@ -18,11 +18,16 @@ final class ChangeBatch: Sendable {
     init(_ changes: [ChosenChange], in memory: MemoryUsage) {
         self.changes = changes
         self.memory = memory
-        bytes = changes.reduce(0) { $0 + $1.key.bytes.count + ($1.record.value?.count ?? 0) + 256 }
+        bytes = changes.reduce(0) { $0 + Self.bytes(of: $1) }
         memory.used.add(bytes, ordering: .relaxed)
     }
 
     deinit { memory.used.subtract(bytes, ordering: .relaxed) }
+
+    /// The estimated size of a change in memory.
+    static func bytes(of change: ChosenChange) -> Int {
+        change.key.bytes.count + (change.record.value?.count ?? 0) + 256
+    }
 
     /// A batch with the changes that satisfy `isIncluded`; `nil` if there are none.
     func filter(_ isIncluded: (ChosenChange) -> Bool) -> ChangeBatch? {

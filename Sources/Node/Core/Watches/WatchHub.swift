@@ -26,7 +26,7 @@ final class WatchHub {
     struct Work {
         var polls: [WatchPoll] = []
         /// The delivery for each watcher. `nil` ends the watch, so that its client resumes on another node.
-        var deliveries: [(watcher: Int, delivery: Watcher.Delivery?)] = []
+        var deliveries: [(watcher: Int, delivery: WatchDelivery?)] = []
     }
 
     /// The interval between ticks, at which failed polls are retried and heartbeats are sent.

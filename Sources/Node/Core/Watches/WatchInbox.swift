@@ -17,7 +17,7 @@ final class WatchInbox: Sendable {
         case reply(WatchPoll, PeerReply?)
     }
 
-    private typealias Waiter = CheckedContinuation<Watcher.Delivery?, Never>
+    private typealias Waiter = CheckedContinuation<WatchDelivery?, Never>
 
     private struct Watch {
         let fastPath: WatchFastPath?
@@ -53,7 +53,7 @@ final class WatchInbox: Sendable {
     }
 
     /// Waits for the next delivery; `nil` once the watch has ended.
-    func next(for id: Int) async -> Watcher.Delivery? {
+    func next(for id: Int) async -> WatchDelivery? {
         await withCheckedContinuation { waiter in
             let isOpen: Bool = state.locked { state in
                 guard let index = state.openWatches.index(forKey: id) else { return false }
@@ -93,7 +93,7 @@ final class WatchInbox: Sendable {
 
     /// Passes a delivery to the watch's fast path if possible, and otherwise to its task. Returns whether the watch is
     /// already ready for its next delivery. If not, a `ready` event follows when the watch becomes ready.
-    func deliver(_ delivery: Watcher.Delivery, to id: Int) -> Bool {
+    func deliver(_ delivery: WatchDelivery, to id: Int) -> Bool {
         if delivery.bytes <= WatchFastPath.maximumBytes, let fastPath = state.locked({ $0.openWatches[id]?.fastPath }) {
             guard fastPath.loop.inEventLoop else {
                 fastPath.loop.execute { if self.deliver(delivery, to: id) { self.post(.ready(id)) } }

@@ -12,23 +12,6 @@ import KVPeers
 ///
 /// If changes are missing (a *gap*), the client gets a *reset*, which tells it to list the keys again.
 final class Watcher {
-    /// The changes and the new state since the previous delivery.
-    struct Delivery: Sendable {
-        let batches: [ChangeBatch]
-        let bytes: Int
-        /// The position before the batches.
-        let start: WatchCursor
-        /// The state after the batches, as a report that contains no changes.
-        let finalReport: WatchReport
-
-        /// The whole delivery as one report.
-        var report: WatchReport {
-            var report: WatchReport = finalReport
-            report.changes = batches.count == 1 ? batches[0].changes : batches.flatMap(\.changes)
-            return report
-        }
-    }
-
     /// The longest that a reset waits for the watcher to have a position in every partition. Because of this wait, the
     /// client usually lists the keys only once.
     private static let resetDelayMilliseconds: UInt64 = 1_000
@@ -208,7 +191,7 @@ final class Watcher {
         return now >= gap.since + Self.resetDelayMilliseconds || partitions.allSatisfy { position(in: $0) != nil }
     }
 
-    func takeDelivery(now: UInt64) -> Delivery {
+    func takeDelivery(now: UInt64) -> WatchDelivery {
         let isReset: Bool = isResetDue(now: now)
         if isReset {
             gap = nil
@@ -217,12 +200,13 @@ final class Watcher {
         var finalReport = WatchReport(isReset: isReset, cursor: gap?.cursor ?? cursor)
         finalReport.isBehind = isBehind
         if isAttached, gap == nil { finalReport.sharedEventIDs = feed.sharedEventIDs }
-        wasBehind = finalReport.isBehind
+        let startedBehind: Bool = exchange(&wasBehind, with: finalReport.isBehind)
         lastDeliveryHadChanges = !queue.isEmpty
         isHeartbeatDue = false
         isClientWaiting = false
-        return Delivery(
+        return WatchDelivery(
             batches: exchange(&queue, with: []), bytes: exchange(&queuedBytes, with: 0),
-            start: exchange(&deliveredCursor, with: finalReport.cursor), finalReport: finalReport)
+            start: exchange(&deliveredCursor, with: finalReport.cursor), startedBehind: startedBehind,
+            finalReport: finalReport)
     }
 }
