@@ -106,8 +106,8 @@ let clients: [Target] = [
     module(
         "KVClient", in: "Clients/Swift",
         [
-            "KVProtocols", "KVSystem", "KVDocuments", "KVJSON", "KVSecurity", .asyncHTTPClient, .nioCore, .nioHTTP1,
-            .nioPosix, .nioSSL,
+            "KVProtocols", "KVSystem", "KVDocuments", "KVJSON", "KVSecurity", .asyncHTTPClient, .logging, .nioCore,
+            .nioHTTP1, .nioPosix, .nioSSL,
         ], exclude: ["README.md"])
 ]
 

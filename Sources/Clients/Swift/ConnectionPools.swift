@@ -10,9 +10,7 @@ final class ConnectionPools: Sendable {
     private struct Key: Hashable {
         /// The index of the client's event loop in `DNSEventLoops`; `nil` for servers that are reached by IP address.
         let loopIndex: Int?
-        /// An event stream's heartbeat interval, from 1 to 60; `nil` for ordinary requests. Each interval needs a
-        /// separate client, because it determines the read timeout, which applies to a whole client.
-        let heartbeatSeconds: Int?
+        let isForStreams: Bool
     }
 
     /// The total timeout for name resolution, connecting and the TLS handshake. A connection attempt continues after
@@ -40,19 +38,16 @@ final class ConnectionPools: Sendable {
 
     /// Returns the client for an address. A client for ordinary requests has a single event loop, as `sendOnce`
     /// requires.
-    /// - Parameter heartbeatSeconds: a stream's heartbeat interval. The stream times out after two intervals plus 8 s
-    ///   without data.
-    func client(for address: ServerAddress, heartbeatSeconds: Int? = nil) -> HTTPClient {
-        let key = Key(loopIndex: address.hostName.map(DNSEventLoops.index), heartbeatSeconds: heartbeatSeconds)
+    func client(for address: ServerAddress, isForStreams: Bool = false) -> HTTPClient {
+        let key = Key(loopIndex: address.hostName.map(DNSEventLoops.index), isForStreams: isForStreams)
         return clients.locked { clients in
             if let client = clients[key] { return client }
             let shared: any EventLoopGroup = HTTPClient.defaultEventLoopGroup
             let group: any EventLoopGroup =
-                key.loopIndex.map(DNSEventLoops.loop) ?? (heartbeatSeconds == nil ? shared.next() : shared)
+                key.loopIndex.map(DNSEventLoops.loop) ?? (isForStreams ? shared : shared.next())
             let client: HTTPClient = ConnectionSettings(
-                connectTimeout: Self.connectTimeout, readTimeout: heartbeatSeconds.map { .seconds(Int64(2 * $0 + 8)) },
-                connectionsPerHost: heartbeatSeconds == nil
-                    ? Self.maximumConnectionsPerServer : Self.maximumStreamsPerServer
+                connectTimeout: Self.connectTimeout,
+                connectionsPerHost: isForStreams ? Self.maximumStreamsPerServer : Self.maximumConnectionsPerServer
             ).makeClient(on: group, tls: tlsSettings, isTracingEnabled: isTracingEnabled)
             clients[key] = client
             return client

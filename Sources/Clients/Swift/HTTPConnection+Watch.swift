@@ -18,7 +18,7 @@ extension HTTPConnection {
             response = try await transport.events(
                 Request(.get, "/watch", query, sendsTimeout: false).pathAndQuery(timeout: retryBudget.remaining),
                 from: address,
-                headers: server.headers, after: position, heartbeatSeconds: heartbeat, reportsLag: target.reportsLag,
+                headers: server.headers, after: position, heartbeatSeconds: heartbeat, reportsLag: target.isForView,
                 within: retryBudget.attemptTimeout(isWrite: false, reservesFailoverTime: server.reservesFailoverTime))
         } catch {
             let failure = StoreError(error, from: address, isWrite: false)
@@ -30,19 +30,25 @@ extension HTTPConnection {
         case .response(let response):
             let reply = Reply(response: response, address: address, isWrite: false)
             let error = response.status >= 400 ? reply.failure() : reply.notFromKVServerError()
-            recordServerFailure(error, at: address)
+            if target.isForView, error.code != Reply.unknownPositionCode {
+                routing.update { $0.recordFailure(address, error, .now) }
+            } else {
+                recordServerFailure(error, at: address)
+            }
             throw error
         }
     }
 }
 
-private struct HTTPWatchSource: WatchSource {
-    var events: EventStream
+package struct HTTPWatchSource: WatchSource {
+    private var events: EventStream
 
-    mutating func next() async throws(StoreError) -> WatchItem? {
+    package init(events: EventStream) { self.events = events }
+
+    package mutating func next() async throws(StoreError) -> WatchItem? {
         do throws(TransportFailure) {
             guard let event = try await events.next() else { return nil }
-            if let kind = Change.Kind(rawValue: event.name) { return .change(kind) { Change(event) } }
+            if let kind = Change.Kind(rawValue: event.name) { return .change(kind, json: event.data) { Change(event) } }
             if event.name == "reset" { return .reset(position: event.id) }
             return .heartbeat(position: event.id, isBehind: event.data.contains(#""behind":true"#.utf8))
         } catch {

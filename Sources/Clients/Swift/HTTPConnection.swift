@@ -143,7 +143,7 @@ struct HTTPConnection: StoreConnection {
                 response = try await transport.send(
                     request.method, request.pathAndQuery(timeout: attemptTimeout), to: server.address,
                     headers: request.headers + server.headers, body: request.body,
-                    within: request.isWrite ? retryBudget.remaining : attemptTimeout)
+                    within: request.isWrite ? retryBudget.remaining + request.extraResponseTime : attemptTimeout)
             } catch {
                 throw StoreError(error, from: server.address, isWrite: request.isWrite)
             }

@@ -67,6 +67,7 @@ struct Reply {
     }
 
     static let notFoundCode = "not_found"
+    static let unknownPositionCode = "bad_event_id"
     static let wrongClusterCode = "wrong_cluster"
 
     // MARK: Failures

@@ -15,6 +15,8 @@ struct Request: Sendable {
     var sendsTimeout: Bool
     /// The same call as an operation of a batch, if it can share a request with other calls.
     var batchOperation: BatchOperation?
+    /// For a write, how long the client waits for the response after the call's timeout.
+    var extraResponseTime = Duration.zero
 
     init(
         _ method: Transport.Method, _ path: String, _ query: [(String, String)] = [], key: Key? = nil,

@@ -27,6 +27,7 @@ public struct StoreClient: Sendable {
 
     let connection: any StoreConnection
     private(set) var updateSerializer = UpdateSerializer()
+    package var log = ClientLog()
 
     /// Creates a client without connecting. The first call requests the cluster map from all addresses.
     /// - Parameters:
@@ -85,6 +86,7 @@ public struct StoreClient: Sendable {
         try Arguments.check(timeout: timeout)
         var client = StoreClient(connection.with(timeout: timeout))
         client.updateSerializer = updateSerializer
+        client.log = log
         return client
     }
 

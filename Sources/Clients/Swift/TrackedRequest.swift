@@ -13,15 +13,27 @@ extension HTTPClient {
     ///
     /// The client must run on a single event loop. If a request and its connection are on different loops, the response
     /// can arrive before the request body is complete, and AsyncHTTPClient 1.37 traps if the connection then closes.
-    /// - Parameter connectDeadline: the time at which the request fails with `connectTimeout` if it has no connection
-    ///   yet. The connection attempt continues.
+    /// - Parameters:
+    ///   - connectDeadline: the time at which the request fails with `connectTimeout` if it has no connection yet. The
+    ///     connection attempt continues.
+    ///   - abandoned: takes over the request after a timeout or a cancellation. With `nil`, the connection is closed.
     package func sendOnce(
         _ request: HTTPClient.Request, startingBy connectDeadline: NIODeadline? = nil, until deadline: NIODeadline,
-        onLines: (@Sendable (inout ServerResponse) -> Void)? = nil
+        abandoningTo abandoned: AbandonedRequests? = nil, onLines: (@Sendable (inout ServerResponse) -> Void)? = nil
     ) async throws(TransportFailure) -> ServerResponse {
         assert(Array(eventLoopGroup.makeIterator()).count == 1, "sendOnce needs a client with one event loop")
         let tracker = TrackedRequest(onLines: onLines)
-        let task = execute(request: request, delegate: tracker, deadline: deadline)
+        let task = execute(request: request, delegate: tracker, deadline: abandoned == nil ? deadline : nil)
+        let outcome: EventLoopPromise<ServerResponse> = task.eventLoop.makePromise()
+        task.futureResult.cascade(to: outcome)
+        let giveUp: @Sendable (HTTPClientError) -> Void = { reason in
+            let isAdopted: Bool = tracker.isSent.load(ordering: .acquiring) && abandoned?.adopt(task) == true
+            if isAdopted { outcome.fail(reason) } else { task.fail(reason: reason) }
+        }
+        let timer: Scheduled<Void>? = abandoned.map { _ in
+            task.eventLoop.scheduleTask(deadline: deadline) { giveUp(.deadlineExceeded) }
+        }
+        defer { timer?.cancel() }
         // The request's head is written on the same loop, so it cannot be sent between the `isSent` check and `fail`.
         let connectTimer: Scheduled<Void>? = connectDeadline.map { time in
             task.eventLoop.scheduleTask(deadline: time) {
@@ -31,9 +43,9 @@ extension HTTPClient {
         defer { connectTimer?.cancel() }
         do {
             return try await withTaskCancellationHandler {
-                try await task.futureResult.get()
+                try await outcome.futureResult.get()
             } onCancel: {
-                task.cancel()
+                giveUp(.cancelled)
             }
         } catch {
             var failure = TransportFailure(error)

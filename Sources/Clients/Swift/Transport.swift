@@ -17,6 +17,7 @@ package final class Transport: Sendable {
 
     package let access: Access
     private let pools: ConnectionPools
+    private let abandonedRequests = AbandonedRequests()
 
     /// Creates a transport without connecting.
     /// - Parameter isTracingEnabled: whether requests create tracing spans, which cost time even without a tracer.
@@ -57,8 +58,9 @@ package final class Transport: Sendable {
             // request was never sent, whereas a timeout would leave a write's outcome unknown.
             let connectDeadline: NIODeadline = min(
                 .now() + TimeAmount(Self.maximumConnectTimeout), deadline - TimeAmount(timeout / 4))
-            return try await pools.client(for: address)
-                .sendOnce(request, startingBy: connectDeadline, until: deadline, onLines: onLines)
+            return try await pools.client(for: address).sendOnce(
+                request, startingBy: connectDeadline, until: deadline,
+                abandoningTo: onLines == nil ? abandonedRequests : nil, onLines: onLines)
         }
         guard let olderForm = KeyTarget.fallback(for: target, after: &response) else { return response }
         let remaining: Duration = .nanoseconds((deadline - .now()).nanoseconds)
@@ -92,8 +94,8 @@ package final class Transport: Sendable {
     /// Opens a stream of server-sent events.
     /// - Parameters:
     ///   - id: the ID of the last event that was read, after which the server resumes.
-    ///   - heartbeatSeconds: the heartbeat interval that `target` requests; 1 by default. The stream ends if no data
-    ///     arrives for two intervals plus 8 s.
+    ///   - heartbeatSeconds: the heartbeat interval that `target` requests; 1 by default. The stream ends if its
+    ///     reader waits for two intervals plus 8 s.
     ///   - reportsLag: whether a watch's heartbeats should report when the watch is lagging.
     ///   - timeout: the timeout for opening the stream.
     /// - Returns: the events, or the response that the server sent instead.
@@ -105,17 +107,21 @@ package final class Transport: Sendable {
         if let id { headers.append(("last-event-id", id)) }
         var request = HTTPClientRequest(url: address.url + target)
         request.headers = authorizedHeaders(headers)
-        let client: HTTPClient = pools.client(for: address, heartbeatSeconds: heartbeatSeconds ?? 1)
+        let client: HTTPClient = pools.client(for: address, isForStreams: true)
+        let silenceLimit: TimeAmount = .seconds(Int64(2 * (heartbeatSeconds ?? 1) + 8))
         let deadline: NIODeadline = .now() + TimeAmount(timeout)
         return try await retryingAfterCAChange { tls throws(TransportFailure) in
             request.tlsConfiguration = tls
             do {
                 let response = try await client.execute(request, deadline: deadline)
                 let type = response.headers.first(name: "content-type") ?? ""
+                let reader = ResponseReader(response.body, silenceLimit: silenceLimit)
                 guard response.status == .ok, type.lowercased().hasPrefix("text/event-stream") else {
-                    return .response(try await Transport.collectResponse(response))
+                    let body: [UInt8] = try await reader.collect(upTo: Transport.maximumResponseLength)
+                    return .response(
+                        ServerResponse(status: Int(response.status.code), body: body, headers: response.headers))
                 }
-                return .events(EventStream(response.body))
+                return .events(EventStream(reader))
             } catch {
                 throw TransportFailure(error)
             }
@@ -132,11 +138,5 @@ package final class Transport: Sendable {
         var fields = HTTPHeaders(headers)
         if let token = access.token { fields.add(name: "authorization", value: "Bearer \(token)") }
         return fields
-    }
-
-    private static func collectResponse(_ response: HTTPClientResponse) async throws -> ServerResponse {
-        let body = try await response.body.collect(upTo: Transport.maximumResponseLength)
-        return ServerResponse(
-            status: Int(response.status.code), body: Array(body.readableBytesView), headers: response.headers)
     }
 }

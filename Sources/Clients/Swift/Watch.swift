@@ -108,13 +108,28 @@ public final class Watch: AsyncSequence, Sendable {
         var pendingPosition: String?
     }
 
-    private let connection: any StoreConnection
-    private let target: WatchTarget
+    /// Makes one attempt to open a stream that resumes after a position.
+    package typealias Connect = @Sendable (String?, RetryBudget) async throws(StoreError) -> any WatchSource
+
+    private let timeout: Duration
+    private let openStream: Connect
+    private let onInterruption: @Sendable (_ reason: String) -> Void
     private let positions: Mutex<Positions>
 
-    init(_ connection: any StoreConnection, _ target: WatchTarget, after position: String?) {
-        self.connection = connection
-        self.target = target
+    convenience init(_ connection: any StoreConnection, _ target: WatchTarget, after position: String?) {
+        self.init(timeout: connection.timeout, after: position, onInterruption: { _ in }) {
+            position, attempts throws(StoreError) in try await connection.watch(target, after: position, attempts)
+        }
+    }
+
+    /// - Parameter onInterruption: called before each attempt to reconnect.
+    package init(
+        timeout: Duration, after position: String? = nil, onInterruption: @escaping @Sendable (String) -> Void,
+        connect: @escaping Connect
+    ) {
+        self.timeout = timeout
+        self.onInterruption = onInterruption
+        openStream = connect
         positions = Mutex(Positions(position: position, pendingPosition: position))
     }
 
@@ -129,37 +144,48 @@ public final class Watch: AsyncSequence, Sendable {
     public struct AsyncIterator: AsyncIteratorProtocol {
         let watch: Watch
         private var source: (any WatchSource)?
-        private var hasConnected = false
+        private var hasConnected: Bool
 
-        init(watch: Watch) { self.watch = watch }
+        /// - Parameter source: the first stream, if the caller has already opened it.
+        package init(watch: Watch, source: (any WatchSource)? = nil) {
+            self.watch = watch
+            self.source = source
+            hasConnected = source != nil
+        }
 
         /// Waits for the next event. Returns `nil` when the task is cancelled.
         public mutating func next() async throws(StoreError) -> WatchEvent? {
+            while let item = try await nextItem() {
+                switch item {
+                case .reset: return .reset
+                case .change(_, _, let decode):
+                    if let change = decode() { return .change(change) }
+                    source = nil
+                    throw .invalidChangeEvent
+                case .heartbeat: continue
+                }
+            }
+            return nil
+        }
+
+        /// Like `next`, but also returns heartbeats, and saves the cost of decoding changes.
+        package mutating func nextItem() async throws(StoreError) -> WatchItem? {
             watch.positions.locked { $0.position = $0.pendingPosition }
-            return try await next(converting: watch.makeEvent)
-        }
-
-        /// Returns the next item without the cost of decoding its data. The watch's position does not advance.
-        mutating func nextItem() async throws(StoreError) -> WatchItem? {
-            try await next(converting: { item throws(StoreError) -> WatchItem? in item })
-        }
-
-        private mutating func next<Event>(
-            converting convert: (WatchItem) throws(StoreError) -> Event?
-        ) async throws(StoreError) -> Event? {
-            var attempts = RetryBudget(within: watch.connection.timeout)
+            var attempts = RetryBudget(within: watch.timeout)
             while !Task.isCancelled {
                 do throws(StoreError) {
-                    while let event = try await read(attempts) {
-                        attempts.restartTimeout()
-                        if let converted = try convert(event) { return converted }
+                    if let item = try await read(attempts) {
+                        watch.recordPosition(of: item)
+                        return item
                     }
-                    source = nil  // The server ended the stream, as it does at shutdown.
+                    source = nil
+                    watch.onInterruption("the server closed the stream")
                     _ = await attempts.backoffIgnoringDeadline()
                 } catch {
                     source = nil
                     if Task.isCancelled { return nil }
                     guard error.isRetryable else { throw error }
+                    watch.onInterruption(error.message)
                     let shouldRetry = hasConnected ? await attempts.backoffIgnoringDeadline() : await attempts.backoff()
                     guard shouldRetry || Task.isCancelled else { throw error }
                 }
@@ -173,8 +199,7 @@ public final class Watch: AsyncSequence, Sendable {
             if let source {
                 stream = source
             } else {
-                stream = try await watch.connect(
-                    hasConnected ? RetryBudget(within: watch.connection.timeout) : attempts)
+                stream = try await watch.connect(hasConnected ? RetryBudget(within: watch.timeout) : attempts)
                 hasConnected = true
             }
             source = nil
@@ -187,29 +212,25 @@ public final class Watch: AsyncSequence, Sendable {
     private func connect(_ attempts: RetryBudget) async throws(StoreError) -> any WatchSource {
         let resumePosition = position
         do {
-            return try await connection.watch(target, after: resumePosition, attempts)
+            return try await openStream(resumePosition, attempts)
         } catch {
-            guard error.code == "bad_event_id", resumePosition != nil else { throw error }
+            guard error.code == Reply.unknownPositionCode, resumePosition != nil else { throw error }
             // The store no longer knows this position. Without a position, the first event is a reset.
             positions.locked { $0 = Positions() }
             throw StoreError(.unavailable, "the watch is restarting")
         }
     }
 
-    /// Records the item's position, and converts the item to an event for the reader. Returns `nil` for a heartbeat.
-    private func makeEvent(_ item: WatchItem) throws(StoreError) -> WatchEvent? {
+    private func recordPosition(of item: WatchItem) {
         switch item {
-        case .reset(let position):
-            positions.locked { $0.pendingPosition = position ?? $0.position }
-            return .reset
-        case .change(_, let decode):
-            guard let change = decode() else {
-                throw StoreError(.notThisStore, "the server sent an invalid change event")
-            }
-            return .change(change)
-        case .heartbeat(let position, _):
-            if let position { positions.locked { $0 = Positions(position: position, pendingPosition: position) } }
-            return nil
+        case .reset(let position): positions.locked { $0.pendingPosition = position ?? $0.position }
+        case .heartbeat(let position?, _):
+            positions.locked { $0 = Positions(position: position, pendingPosition: position) }
+        case .heartbeat, .change: break
         }
     }
+}
+
+extension StoreError {
+    static let invalidChangeEvent = StoreError(.notThisStore, "the server sent an invalid change event")
 }

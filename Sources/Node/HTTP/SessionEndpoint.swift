@@ -1,6 +1,8 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 internal import KVHTTP
+internal import KVNode
+internal import KVOperations
 internal import KVProtocols
 internal import KVService
 internal import NIOCore
@@ -49,11 +51,13 @@ struct SessionEndpoint {
         json.name("key")
         json.string(utf8: operation.key.bytes)
         switch result {
-        case .stored(let receipt):
+        case .stored(let receipt, let version):
             json.name("status")
             json.integer(200)
             json.name("receipt")
             json.string(receipt.description)
+            json.name("version")
+            json.string(version.description)
         case .deleted:
             json.name("status")
             json.integer(204)
@@ -61,7 +65,12 @@ struct SessionEndpoint {
             outdatedReceiptProblem.write(to: &json, requestID: nil)
             json.name("receipt")
             json.string(receipt.description)
-        case .failed(let failure): StatusMapping.problem(of: failure, to: operation).write(to: &json, requestID: nil)
+        case .failed(let failure):
+            StatusMapping.problem(of: failure, to: operation).write(to: &json, requestID: nil)
+            if case .put = operation, case .conditionFailed(let version?) = failure.outcome {
+                json.name("version")
+                json.string(version.description)
+            }
         }
         json.endObject()
     }
@@ -103,6 +112,7 @@ struct SessionEndpoint {
         var name: String?
         var bytes: [UInt8]?
         var receipt: SessionReceipt?
+        var condition: Condition = .none
         var valueFields = ValueFields()
         try json.object { (field, json) throws(JSONError) in
             switch field {
@@ -112,17 +122,29 @@ struct SessionEndpoint {
             case "receipt":
                 receipt = SessionReceipt(try json.text())
                 if receipt == nil { throw json.error("the receipt is invalid; use the one from the last response") }
-            default: throw json.error("unknown field \"\(field)\"; expected op, key, value, encoding or receipt")
+            case "if_version": condition = try parseCondition(&json)
+            default:
+                throw json.error("unknown field \"\(field)\"; expected op, key, value, encoding, if_version or receipt")
             }
         }
         guard let name, let bytes else { throw json.error("an operation needs \"op\" and \"key\"", at: start) }
         let key: Key = try json.key(bytes, at: start)
         switch (name, try valueFields.value(&json), receipt) {
-        case ("put", let value?, nil): return .put(key, value: value)
-        case ("renew", nil, let receipt?): return .renew(key, receipt)
-        case ("delete", nil, let receipt?): return .delete(key, receipt)
+        case ("put", let value?, nil): return .put(key, value: value, condition)
+        case ("renew", nil, let receipt?) where condition == .none: return .renew(key, receipt)
+        case ("delete", nil, let receipt?) where condition == .none: return .delete(key, receipt)
         default:
-            throw json.error("op must be \"put\" with a value, or \"renew\" or \"delete\" with a receipt", at: start)
+            throw json.error(
+                "op must be \"put\" with a value, or \"renew\" or \"delete\" with only a receipt", at: start)
         }
+    }
+
+    private static func parseCondition(_ json: inout JSONScanner) throws(JSONError) -> Condition {
+        let text: String = try json.text()
+        if text == "absent" { return .absent }
+        guard let version = Version(text) else {
+            throw json.error("if_version is invalid; use \"absent\" or the \"version\" field of a response")
+        }
+        return .version([version])
     }
 }

@@ -56,7 +56,7 @@ final class RequestRules: Sendable {
         for operation in session where !keys.insert(operation.key).inserted {
             throw ServiceError(.duplicateKey, "the key \"\(operation.key)\" appears twice; use one operation per key")
         }
-        for case .put(_, let value) in session where value.count > ServiceLimits.maximumSessionValueBytes {
+        for case .put(_, let value, _) in session where value.count > ServiceLimits.maximumSessionValueBytes {
             throw ServiceError(
                 .valueTooLarge,
                 "the value is too large: it has \(value.count) bytes, and the limit in a session is "

@@ -54,21 +54,24 @@ struct SessionRun: Sendable {
     /// Runs the operation once. Returns `nil` if the key's version changed between the read and the write.
     private func attempt(_ operation: SessionOperation) async -> SessionResult? {
         switch operation {
-        case .put(let key, let value):
-            let receipt = SessionReceipt(value: value, expiresAt: expiresAt)
-            return await write(.put(key, value: value, expiresAt: expiresAt, .none), onSuccess: .stored(receipt))
+        case .put(let key, let value, let condition):
+            let result: OperationResult = await node.execute(
+                .put(key, value: value, expiresAt: expiresAt, condition), timeoutMilliseconds: remainingMilliseconds)
+            guard case .written(let version, _, _, _) = result.outcome else { return .failed(result) }
+            return .stored(SessionReceipt(value: value, expiresAt: expiresAt), version)
         case .renew(let key, let receipt):
             return await withRecord(key, matching: receipt) { value, version in
                 let renewed: SessionReceipt = receipt.renewed(until: expiresAt)
-                guard renewed != receipt else { return .stored(receipt) }
+                guard renewed != receipt else { return .stored(receipt, version) }
                 let condition: Condition =
                     node.level >= ClusterLevel.silentRenewals ? .renewal(version) : .version([version])
-                return await write(
-                    .put(key, value: value, expiresAt: renewed.expiresAt, condition), onSuccess: .stored(renewed))
+                return await write(.put(key, value: value, expiresAt: renewed.expiresAt, condition)) {
+                    .stored(renewed, $0)
+                }
             }
         case .delete(let key, let receipt):
-            return await withRecord(key, matching: receipt) {
-                await write(.delete(key, .version([$1])), onSuccess: .deleted)
+            return await withRecord(key, matching: receipt) { _, version in
+                await write(.delete(key, .version([version]))) { _ in .deleted }
             }
         }
     }
@@ -94,10 +97,10 @@ struct SessionRun: Sendable {
     }
 
     /// Runs a write. Returns `nil` if its condition failed, so that the caller retries.
-    private func write(_ operation: Operation, onSuccess success: SessionResult) async -> SessionResult? {
+    private func write(_ operation: Operation, onSuccess: (Version) -> SessionResult) async -> SessionResult? {
         let result: OperationResult = await node.execute(operation, timeoutMilliseconds: remainingMilliseconds)
         switch result.outcome {
-        case .written: return success
+        case .written(let version, _, _, _): return onSuccess(version)
         case .conditionFailed: return nil
         default: return .failed(result)
         }

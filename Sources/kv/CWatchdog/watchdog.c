@@ -12,8 +12,6 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "descendants.h"
-
 #define NEVER INT64_MAX
 
 enum {

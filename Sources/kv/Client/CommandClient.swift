@@ -64,13 +64,6 @@ final class CommandClient: Sendable {
         }
     }
 
-    /// Returns the next event, or `nil` when the server has closed the stream.
-    func nextEvent(_ events: inout EventStream) async throws(CommandFailure) -> EventParser.Event? {
-        do throws(TransportFailure) { return try await events.next() } catch {
-            throw currentServer.failure(error, isWrite: false)
-        }
-    }
-
     /// Returns a client for bulk writes, which sends each request to the key's leader. Its fallbacks are the endpoints
     /// other than the selected one. An endpoint whose address is only a guessed default, or whose URL has a path,
     /// becomes a fallback only if it passes the probe.

@@ -1,6 +1,7 @@
 import FoundationEssentials
 import KVClient
 import KVDocuments
+import KVSystem
 
 /// One address of a cluster, as the user gave it: either a node, or the controller, which forwards key requests.
 ///
@@ -130,7 +131,9 @@ struct Endpoint: Sendable {
         let (address, transport) = try validatedConnection()
         var addresses = [address]
         for fallback in fallbacks { addresses.append(try fallback.validatedConnection().0) }
-        return StoreClient(addresses, transport, timeout)
+        var store = StoreClient(addresses, transport, timeout)
+        store.log = ClientLog { Terminal.printError($0) }
+        return store
     }
 
     /// Fetches and decodes the JSON document at `target`, which is a path and query.

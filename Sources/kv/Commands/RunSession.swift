@@ -17,6 +17,9 @@ struct RunSession: AsyncParsableCommand {
             its descendants receive SIGTERM, and SIGKILL after 10 seconds. Processes that the command leaves behind \
             are also stopped.
 
+            With --keep-running, a lost key is written again instead, and the command keeps running. SIGTERM then \
+            deletes the keys immediately, so that a server gets no new clients while it shuts down.
+
             Exits with the command's status, or with 7 if a key was lost.
             """)
 
@@ -26,6 +29,9 @@ struct RunSession: AsyncParsableCommand {
 
     @Option(help: .duration("The time until the keys expire after a crash, from 1s to 24h."))
     var ttl = DurationArgument<Seconds>(seconds: 10)
+
+    @Flag(help: "Keep the command running if a key is lost, and write the key again.")
+    var keepRunning = false
 
     /// All positional arguments: the `key=value` pairs, followed by the command and its arguments.
     @Argument(
@@ -56,7 +62,10 @@ struct RunSession: AsyncParsableCommand {
             let opening = Task { try await openSession() }
             child.onInterruption { opening.cancel() }
             let session = try await opening.value
-            let result = await Task { try await child.run(under: session, on: globalConcurrentExecutor) }.result
+            let lease: any CommandLease = keepRunning ? Registration(session: session, pairs: try pairs()) : session
+            // If this fails, the second `close` tries again and reports the error.
+            if keepRunning { child.onTermination { Task { await session.close() } } }
+            let result = await Task { try await child.run(under: lease, on: globalConcurrentExecutor) }.result
             await close(session)
             return try result.get()
         }

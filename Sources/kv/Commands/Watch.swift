@@ -3,6 +3,7 @@ import FoundationEssentials
 import KVClient
 import KVDocuments
 import KVServer
+import Synchronization
 
 /// `kv watch`
 struct Watch: AsyncParsableCommand {
@@ -21,9 +22,13 @@ struct Watch: AsyncParsableCommand {
 
             --exec runs a shell command after each change or reset, one at a time. It gets KV_WATCH_EVENT, \
             KV_WATCH_KEY and KV_WATCH_VERSION, and the value on standard input. It does not run for the keys that \
-            --initial prints, so let it read them after a reset:
+            --initial prints, so let it read them after a reset.
 
-              kv watch config/ --exec 'systemctl reload app'
+            --view keeps a file or a program in step with the keys. It passes all keys and values as one JSON \
+            document, at the start and whenever they have changed. It merges bursts, never shows part of a \
+            transaction, and retries a failed command with the latest document:
+
+              kv watch --view config/ --file app.json --exec 'systemctl reload app'
             """)
 
     static let retryDelay = Duration.milliseconds(500)
@@ -32,7 +37,7 @@ struct Watch: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
     @OptionGroup var internalRecords: InternalRecordOptions
 
-    @Option(help: "Exit after this many changes.")
+    @Option(help: "Exit after this many changes, or documents with --view.")
     var count: Int?
 
     @Option(help: "Send the request to this node.")
@@ -44,7 +49,16 @@ struct Watch: AsyncParsableCommand {
     @Flag(help: "Print the current keys first, and again after events were missed.")
     var initial = false
 
-    @Option(help: ArgumentHelp("Run this shell command after each change or reset.", valueName: "command"))
+    @Flag(help: "Follow all keys and values as one JSON document, and print it unless --file or --exec takes it.")
+    var view = false
+
+    @Option(help: ArgumentHelp("With --view, replace this file atomically with each document.", valueName: "path"))
+    var file: String?
+
+    @Option(
+        help: ArgumentHelp(
+            "Run this shell command after each change or reset. With --view, the document is its standard input.",
+            valueName: "command"))
     var exec: String?
 
     @Option(help: .duration("The time between the server's heartbeats, from 1s (the default) to 60s."))
@@ -63,112 +77,65 @@ struct Watch: AsyncParsableCommand {
         if output.output == .table {
             throw ValidationError("kv watch does not support -o table; use -o raw or -o json")
         }
+        if view, exec?.isEmpty == true { throw ValidationError("--exec is empty; give a command, or omit it") }
+        if file != nil, !view { throw ValidationError("--file requires --view") }
+        if view, initial || node != nil || heartbeat != nil {
+            throw ValidationError("--view cannot be combined with --initial, --node or --heartbeat")
+        }
     }
 
     func run() async throws {
+        let command: EventCommand? = try exec.map { try EventCommand(script: $0) }
+        let hidesInternalRecords: Bool = key == nil && internalRecords.hidesInternalRecords(under: prefix)
+        guard view else {
+            var printer = EventPrinter(
+                remainingChangeCount: count ?? .max, format: output.output ?? .raw,
+                hidesInternalRecords: hidesInternalRecords, command: command,
+                initialKeys: initial ? InitialKeys(KeyReader(target, node: node), prefix: prefix, key: key) : nil)
+            return try await stream(to: &printer)
+        }
+        let writer = try ViewWriter(
+            path: file, command: command, maximumCount: count ?? .max, hidesInternalRecords: hidesInternalRecords)
+        try await writer.follow(prefix: prefix ?? "", key: key, in: try await target.client().makeStoreClient())
+    }
+
+    private func stream(to printer: inout EventPrinter) async throws {
         let seconds = try heartbeat?.wholeSeconds(for: "--heartbeat")
         let path = target.pathWithQuery(
             "/watch", [("prefix", prefix), ("key", key), ("node", node), ("heartbeat", seconds.map { String($0) })])
-        var state = WatchState(
-            remainingChangeCount: count ?? .max, format: output.output ?? .raw,
-            hidesInternalRecords: key == nil && internalRecords.hidesInternalRecords(under: prefix))
-        if initial { state.initialKeys = InitialKeys(KeyReader(target, node: node), prefix: prefix, key: key) }
-        state.command = exec.map { EventCommand(script: $0) }
         let client = target.client(node: node)
-        while true {
-            // Leaders keep only recent changes, so a delayed reconnect could miss some. The delay therefore counts from
-            // the start of this attempt, not from its end. If the stream stays open for longer than the delay, the
-            // watch reconnects immediately.
-            let nextAttempt = ContinuousClock.now + Watch.retryDelay
-            do {
-                var events = try await client.events(path, after: state.resumePosition, heartbeatSeconds: seconds)
-                while let event = try await client.nextEvent(&events) {
-                    if try await !state.handle(event) { return }
-                }
-                state.reportInterruption("the server closed the stream")
-            } catch let error as CommandFailure {
-                // A failure of the first connection is reported to the user, because the address may be wrong.
-                guard error.isTransient, state.hasReceivedReset else { throw error }
-                state.reportInterruption(error.message)
+        // The first connection is not retried, because the address may be wrong.
+        let first = HTTPWatchSource(events: try await client.events(path, after: nil, heartbeatSeconds: seconds))
+        let notice = InterruptionNotice()
+        let watch = KVClient.Watch(timeout: target.clientTimeout, onInterruption: { notice.begin($0) }) {
+            position, _ throws(StoreError) in
+            do throws(CommandFailure) {
+                return HTTPWatchSource(
+                    events: try await client.events(path, after: position, heartbeatSeconds: seconds))
+            } catch {
+                throw StoreError(
+                    error.isTransient ? .unavailable : .invalid,
+                    error.message.split(separator: "\n").joined(), code: error.problemCode ?? "")
             }
-            try await Task.sleep(until: nextAttempt, clock: .continuous)
+        }
+        var items = KVClient.Watch.AsyncIterator(watch: watch, source: first)
+        while let item = try await items.nextItem() {
+            notice.end()
+            if try await !printer.handle(item) { return }
         }
     }
 }
 
-/// The state of a running watch: its position and its output so far.
-private struct WatchState {
-    var remainingChangeCount: Int
-    let format: OutputFormat
-    let hidesInternalRecords: Bool
-    /// Lists the current keys after each reset; `nil` without `--initial`.
-    var initialKeys: InitialKeys?
-    /// The command of `--exec`, if any.
-    var command: EventCommand?
-    private(set) var resumePosition: String?
-    private(set) var hasReceivedReset = false
-    private var isInterrupted = false
+/// Prints each interruption of a watch once, and its end.
+private final class InterruptionNotice: Sendable {
+    private let isInterrupted = Atomic(false)
 
-    init(remainingChangeCount: Int, format: OutputFormat, hidesInternalRecords: Bool) {
-        self.hidesInternalRecords = hidesInternalRecords
-        self.remainingChangeCount = remainingChangeCount
-        self.format = format
+    func begin(_ reason: String) {
+        guard !isInterrupted.exchange(true, ordering: .relaxed) else { return }
+        Terminal.printError(Terminal.printable(reason) + "; reconnecting")
     }
 
-    /// Handles one event, and returns whether the watch should continue.
-    mutating func handle(_ event: EventParser.Event) async throws -> Bool {
-        resumePosition = event.id ?? resumePosition
-        if isInterrupted { Output.note("reconnected") }
-        isInterrupted = false
-        switch event.name {
-        case "reset":
-            let remedy = initialKeys == nil ? "run `kv ls` to read the current keys" : "printing the current keys again"
-            Output.note(hasReceivedReset ? "some change events were lost; \(remedy)" : "watching")
-            hasReceivedReset = true
-            try await showCurrentKeys()
-            try await command?.run(after: nil)
-        case "put", "delete", "expire":
-            let change: Change? = Change(event)
-            if let change, hides(change) || initialKeys?.alreadyListed(change) == true { break }
-            show(event, change)
-            if let change { try await command?.run(after: change) }
-            remainingChangeCount -= 1
-        default: break
-        }
-        return remainingChangeCount > 0
-    }
-
-    mutating func reportInterruption(_ reason: String) {
-        if !isInterrupted { Terminal.printError(reason + "; reconnecting") }
-        isInterrupted = true
-    }
-
-    private func hides(_ change: Change) -> Bool {
-        hidesInternalRecords && InternalRecordFilter.isInternalRecord(change.key, value: change.value)
-    }
-
-    private mutating func showCurrentKeys() async throws {
-        guard var keys = initialKeys.take() else { return }
-        defer { initialKeys = keys }
-        // Print a reset line first. Without it, a consumer could not drop the keys whose deletion it has missed.
-        Terminal.write(Array((format == .raw ? "reset\n" : "{\"event\":\"reset\"}\n").utf8))
-        try await keys.list { event in
-            let change: Change? = Change(event)
-            if change.map(hides) != true { show(event, change) }
-        }
-    }
-
-    private func show(_ event: EventParser.Event, _ change: Change?) {
-        guard format == .raw else {
-            // Insert the event's name as the first field of the JSON object in `event.data`.
-            let fieldsAfterBrace = event.data.dropFirst()
-            return Terminal.write(Output.json(Array("{\"event\":\"\(event.name)\",".utf8) + fieldsAfterBrace))
-        }
-        guard let change else {
-            return Terminal.printError("cannot parse a change event; check that the server version is compatible")
-        }
-        let value = change.value.map { Output.field($0, of: change.key) }
-        let fields: [[UInt8]?] = [Array(event.name.utf8), Array(change.key.utf8), value]
-        Terminal.write(Output.row(fields.compactMap { $0 }))
+    func end() {
+        if isInterrupted.exchange(false, ordering: .relaxed) { Output.note("reconnected") }
     }
 }

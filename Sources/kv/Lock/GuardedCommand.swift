@@ -16,6 +16,7 @@ final class GuardedCommand: Sendable {
         /// A signal that arrived before the command started.
         var interruptingSignal: Int32?
         var onInterruption: (@Sendable () -> Void)?
+        var onTermination: (@Sendable () -> Void)?
     }
 
     private static let leaseLostExitStatus: Int32 = 7
@@ -48,6 +49,9 @@ final class GuardedCommand: Sendable {
         }
         if isInterrupted { action() }
     }
+
+    /// Calls `action` when SIGTERM is forwarded to the command.
+    func onTermination(_ action: @escaping @Sendable () -> Void) { state.locked { $0.onTermination = action } }
 
     /// Runs the command and renews the lease until the command and its descendants have exited.
     /// - Throws: `StoreError` of the kind `lockLost` if the processes had to be stopped.
@@ -115,6 +119,7 @@ final class GuardedCommand: Sendable {
         if !current.isStarted {
             current.onInterruption?()
         } else if !isFromTerminal {
+            if signal == SIGTERM { current.onTermination?() }
             kv_watchdog_signal(watchdog, signal)
         }
     }

@@ -1,47 +1,84 @@
+import CWatchdog
 import FoundationEssentials
 import Glibc
-import KVClient
 import KVProtocols
 import KVServer
 import KVSystem
+import Synchronization
 
-/// The shell command that `kv watch --exec` runs for each event. It receives the key in an environment variable and the
-/// value on standard input, never as part of the script.
-struct EventCommand: Sendable {
-    let script: String
+/// The shell command of `kv watch --exec`. It receives keys and values in environment variables and on standard input,
+/// never as part of the script. This class takes over the signal handling of the `kv` process, so that a signal ends a
+/// running command too.
+final class EventCommand: Sendable {
+    private struct State {
+        var runningProcess: pid_t?
+        var signal: Int32?
+    }
 
-    /// Runs the command to completion, and prints a warning if it fails.
-    /// - Parameter change: `nil` for a `reset` event, which means that changes may have been missed.
-    func run(after change: Change?) async throws {
-        let variables = [
-            "KV_WATCH_EVENT": change?.kind.rawValue ?? "reset", "KV_WATCH_KEY": change?.key ?? "",
-            "KV_WATCH_VERSION": change?.version.description ?? "",
-        ]
+    /// The time between a forwarded signal and SIGKILL.
+    private static let graceSeconds: UInt32 = 10
+
+    private let script: String
+    private let state = Mutex(State())
+
+    init(script: String) throws {
+        self.script = script
+        let failure: Int32 = kv_signals_catch()
+        guard failure == 0 else { throw Self.failure(failure) }
+        try WorkerThread.detach("kv-signals") { [self] in exitAfterSignal() }
+    }
+
+    /// Runs the command to completion.
+    func run(_ variables: [String: String] = [:], input: [UInt8]) async throws -> ChildProcess.Termination {
         let status: Int32 = try await withCheckedThrowingContinuation { continuation in
             do {
-                try WorkerThread.detach("kv-exec") {
-                    continuation.resume(with: Result { try runBlocking(variables, input: change?.value ?? []) })
+                try WorkerThread.detach("kv-exec") { [self] in
+                    continuation.resume(with: Result { try runBlocking(variables, input: input) })
                 }
             } catch {
                 continuation.resume(throwing: error)
             }
         }
-        let termination: ChildProcess.Termination =
-            status & 0x7F == 0 ? .status(status >> 8 & 0xFF) : .signal(status & 0x7F)
-        if termination != .status(0) { Terminal.printError("the --exec command \(termination); still watching") }
+        return status & 0x7F == 0 ? .status(status >> 8 & 0xFF) : .signal(status & 0x7F)
+    }
+
+    /// Waits for a signal, and forwards it to a running command. `runBlocking` then exits, unless the command hangs.
+    private func exitAfterSignal() {
+        var isFromTerminal = false
+        let signal: Int32 = kv_signals_next(&isFromTerminal)
+        state.locked { state in
+            guard let process = state.runningProcess else { kv_signals_exit(signal) }
+            state.signal = signal
+            // The shell does not forward signals to its children.
+            if !isFromTerminal, !kv_descendants_signal(signal) { kill(process, signal) }
+        }
+        var remainingSeconds: UInt32 = Self.graceSeconds
+        while remainingSeconds > 0 { remainingSeconds = sleep(remainingSeconds) }
+        _ = kv_descendants_signal(SIGKILL)
+        kv_signals_exit(signal)
     }
 
     /// Runs the command, and returns its wait status.
     private func runBlocking(_ variables: [String: String], input: [UInt8]) throws -> Int32 {
         var pipeEnds: [Int32] = [-1, -1]
         guard pipe(&pipeEnds) == 0 else { throw Self.failure(errno) }
-        let spawnResult = Result { try spawn(variables, input: pipeEnds[0]) }
+        let spawnResult = Result { [readEnd = pipeEnds[0]] in
+            try state.locked { state -> pid_t in
+                let process: pid_t = try spawn(variables, input: readEnd)
+                state.runningProcess = process
+                return process
+            }
+        }
         close(pipeEnds[0])
         Self.writeInput(input, to: pipeEnds[1])
         close(pipeEnds[1])
         let process = try spawnResult.get()
         var status: Int32 = 0
         guard Posix.retrying({ Int(waitpid(process, &status, 0)) }) >= 0 else { throw Self.failure(errno) }
+        state.locked { state in
+            state.runningProcess = nil
+            if let signal = state.signal { kv_signals_exit(signal) }
+        }
         return status
     }
 

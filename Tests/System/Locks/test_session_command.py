@@ -41,6 +41,17 @@ class SessionCommandTests(LockCase):
         self.assertIn("replaced by another writer", self.exits(holder, 7))
         self.assertEqual(self.store.get(self.name).value, b"other")
 
+    def test_a_command_that_keeps_running_is_registered_again_until_it_is_stopped(self) -> None:
+        script = "trap '' TERM; echo ready; cat; exit 42"
+        holder = self.session("--keep-running", "--ttl", "4", f"{self.name}=v", script=script)
+        self.line(holder)
+        self.store.delete(self.name)
+        eventually(self.keys, "the second registration")
+        holder.terminate()
+        eventually(lambda: not self.keys(), "the deregistration")
+        self.assertIsNone(holder.poll())
+        self.finish(holder, 42)
+
     def test_usage_errors(self) -> None:
         for words in ([], ["k"], ["=v"], ["k=1", "k=2"], ["--ttl", "0.5", "k=v"], ["k=" + "v" * 65537]):
             self.assertIn("Usage: kv session", self.exits(self.session(*words), 64))

@@ -1,10 +1,15 @@
-"""`kv watch` with --initial, --exec and --heartbeat."""
+"""`kv watch` with --initial, --exec, --view and --heartbeat."""
 
 import json
+import os
+import pathlib
+import signal
+import tempfile
 import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from subprocess import Popen
 
+from harness.waiting import eventually
 from support import LockCase
 
 
@@ -69,6 +74,53 @@ class WatchCommandTests(LockCase):
         self.store.put(self.name, b"v" * 100_000)
         errors = watch.communicate(timeout=120)[1]
         self.assertEqual((watch.returncode, errors.count(b"exited with status 3")), (0, 2))
+
+    def test_a_signal_reaches_the_children_of_the_command(self) -> None:
+        script = """sh -c 'trap "echo stopped; exit" TERM; echo ready; while :; do sleep 0.1; done'; true"""
+        for words in ([], ["--view"]):
+            watch = self.watch(self.name, *words, "--exec", script)
+            self.assertEqual(self.line(watch), "ready")
+            watch.terminate()
+            self.assertEqual(self.line(watch), "stopped")
+            self.exits(watch, -signal.SIGTERM)
+
+    def test_a_view_prints_only_changed_values(self) -> None:
+        self.store.put(self.name, b"\xff")
+        self.store.put(self.name + "/b", b'"\n')
+        first = {"key": self.name, "value": "/w==", "encoding": "base64"}
+        whole, single = (self.watch("--view", "--count", "2", *words) for words in ([self.name], ["--key", self.name]))
+        self.assertEqual(json.loads(self.line(whole)), {"keys": [first, {"key": self.name + "/b", "value": '"\n'}]})
+        self.assertEqual(json.loads(self.line(single)), {"keys": [first]})
+        self.store.put(self.name, b"\xff", ttl=600)
+        self.store.delete(self.name + "/b")
+        self.assertEqual(json.loads(self.line(whole)), {"keys": [first]})
+        self.store.delete(self.name)
+        self.assertEqual(json.loads(self.line(single)), {"keys": []})
+        self.exits(single, 0)
+
+    def test_a_view_keeps_the_mode_of_its_file_and_retries_with_the_latest_state(self) -> None:
+        path = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "view.json")
+        path.touch()
+        path.chmod(0o640)
+        watch = self.watch("--view", self.name, "--file", str(path), "--exec", f"cmp - {path} && grep good {path}")
+        eventually(path.read_text, "the first document")
+        self.store.put(self.name, b"good")
+        self.assertEqual(json.loads(self.line(watch)), {"keys": [{"key": self.name, "value": "good"}]})
+        self.assertIn("exited with status 1; retrying", self.exits(watch, 0))
+        self.assertEqual((path.stat().st_mode & 0o777, os.listdir(path.parent)), (0o640, ["view.json"]))
+
+    def test_a_view_reports_a_command_that_hangs(self) -> None:
+        watch = self.watch("--view", self.name, "--exec", "exec sleep 600")
+        self.assertEqual(watch.stderr.readline(), b"watching\n")
+        self.assertIn(b"later changes wait for it", watch.stderr.readline())
+        watch.terminate()
+        self.exits(watch, -signal.SIGTERM)
+
+    def test_a_view_rejects_an_unusable_file(self) -> None:
+        directory = self.enterContext(tempfile.TemporaryDirectory())
+        self.assertIn("not a regular file", self.exits(self.watch("--view", self.name, "--file", directory), 1))
+        self.assertIn("cannot write", self.exits(self.watch("--view", self.name, "--file", directory + "/a/b"), 1))
+        self.assertIn("requires --view", self.exits(self.watch("--file", directory + "/a"), 64))
 
     def test_invalid_heartbeats(self) -> None:
         for heartbeat in ("0", "61", "1.5"):

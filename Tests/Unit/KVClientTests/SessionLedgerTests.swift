@@ -28,7 +28,8 @@ import Testing
         ledger.finish(both, [.failed(StoreError(.notApplied, "down")), .held(receipt: "b")], sentAt: due, due)
         let retry = ledger.beginRenewals(start + .seconds(4))
         #expect(retry.map(\.key) == [keys[0]])
-        #expect(ledger.beginRenewals(start + .seconds(6)) == [SessionStep(key: keys[1], action: .renew(receipt: "b"))])
+        #expect(
+            ledger.beginRenewals(start + .seconds(6)).map(\.action) == [.renew(receipt: "a"), .renew(receipt: "b")])
         ledger.finish(retry, [.held(receipt: "c")], sentAt: start + .seconds(4), start + .seconds(9))
         #expect(ledger.lostKeys.map(\.description) == ["k0 was not confirmed in time (down)"])
     }
@@ -44,6 +45,36 @@ import Testing
         }
         #expect(ledger.beginRenewals(now).map(\.action) == (kind == .notApplied ? [] : [.renew(receipt: "b")]))
         #expect(ledger.lostKeys.map(\.reason) == (kind == .notApplied ? [.replaced] : []))
+    }
+
+    /// The response is late, or the write is so slow that the server reports an unknown outcome for each renewal.
+    @Test(arguments: [false, true]) func `renewals that exceed their timeout keep the key`(isUnknown: Bool) throws {
+        var ledger = try ledger(keys: 1)
+        var stored = "a"
+        var flights: [(steps: [SessionStep], result: SessionStep.Result, sentAt: ContinuousClock.Instant)] = []
+        for tick in 10...600 {
+            let now = start + .milliseconds(100 * tick)
+            for flight in flights where flight.sentAt + .milliseconds(2_500) == now {
+                ledger.finish(flight.steps, [flight.result], sentAt: flight.sentAt, now)
+            }
+            let steps = ledger.beginRenewals(now)
+            guard steps.first?.action == .renew(receipt: stored) else {
+                ledger.finish(steps, [.outdated(receipt: stored)], sentAt: now, now)
+                continue
+            }
+            stored = "\(tick)"
+            flights.append((steps, isUnknown ? .failed(StoreError(.outcomeUnknown, "")) : .held(receipt: stored), now))
+        }
+        #expect(ledger.holds(keys[0]) && ledger.lostKeys.isEmpty)
+    }
+
+    @Test func `a put with an unknown outcome is reported once after the delete`() throws {
+        var ledger = try ledger(keys: 2)
+        let steps = try ledger.beginPuts(values(1), start).get()
+        ledger.finish(steps, [.failed(StoreError(.outcomeUnknown, ""))], sentAt: start, start)
+        #expect(ledger.takeKeysWithStrayPuts(among: [keys[1]]) == [])
+        #expect(
+            [ledger.takeKeysWithStrayPuts(among: nil), ledger.takeKeysWithStrayPuts(among: nil)] == [[keys[0]], []])
     }
 
     @Test func `keys and requests are limited`() throws {
@@ -72,6 +103,7 @@ import Testing
 private struct SessionWorld {
     private struct Stored {
         let put: Int
+        var version: Version
         var renewals = 0
         var expiry: ContinuousClock.Instant
 
@@ -86,11 +118,15 @@ private struct SessionWorld {
     private var now = ContinuousClock.now
     private var stored: [Key: Stored] = [:]
     private var puts = 0
+    private var writes: UInt64 = 0
+    private var conflicts: [Key: Version?] = [:]
     /// The keys that the other writer has changed since the session's last put.
     private var disturbed: Set<Key> = []
     private var flights: [(steps: [SessionStep], results: [SessionStep.Result], sentAt: ContinuousClock.Instant)] = []
-    /// Steps that have timed out, and may still reach the server.
-    private var strays: [SessionStep] = []
+    /// Steps that have timed out, and may still reach the server, and how many puts had been applied before them.
+    private var strays: [(step: SessionStep, puts: Int)] = []
+    /// The number of each key's last acknowledged put.
+    private var acknowledged: [Key: Int] = [:]
 
     init(seed: UInt64, keys: [Key]) {
         self.seed = seed
@@ -101,12 +137,13 @@ private struct SessionWorld {
     mutating func step() throws {
         let key = keys[random.below(keys.count)]
         switch random.below(40) as Int {
-        case 0..<3: try send(ledger.beginPuts([key: []], now).get())
-        case 3: try send(ledger.beginDeletes([key]))
+        case 0..<4: try send(ledger.beginPuts([key: []], conflicts: conflicts, now).get())
+        case 39: try send(ledger.beginDeletes([key]))
         case 4:
-            stored[key] = Bool.random(using: &random) ? nil : Stored(put: -1, expiry: now + .seconds(99))
+            stored[key] =
+                Bool.random(using: &random) ? nil : Stored(put: -1, version: nextVersion(), expiry: now + .seconds(99))
             disturbed.insert(key)
-        case 5..<8: if let stray = strays.popLast() { _ = serve(stray) }
+        case 5..<8: if !strays.isEmpty { try serveLate(strays.remove(at: random.below(strays.count))) }
         case 8..<20: if !flights.isEmpty { try land(random.below(flights.count)) }
         default: now += .milliseconds(random.below(800) as Int)
         }
@@ -133,12 +170,13 @@ private struct SessionWorld {
 
     private mutating func send(_ steps: [SessionStep]) throws {
         guard !steps.isEmpty else { return }
-        try #require(Set(flights.flatMap(\.steps).map(\.key)).isDisjoint(with: steps.map(\.key)), "seed \(seed)")
+        let busyKeys = Set(flights.flatMap(\.steps).filter { !$0.isRenewal }.map(\.key))
+        try #require(busyKeys.isDisjoint(with: steps.map(\.key)), "seed \(seed)")
         let results = steps.map { step -> SessionStep.Result in
             switch random.below(10) as Int {
             case 0: return .failed(StoreError(.notApplied, "rejected"))
             case 1: _ = serve(step)
-            case 2: if step.action != .put([]) { strays.append(step) }
+            case 2: strays.append((step, puts))
             default: return serve(step)
             }
             return .failed(StoreError(.outcomeUnknown, "no response"))
@@ -150,9 +188,19 @@ private struct SessionWorld {
         let flight = flights.remove(at: index)
         let held = keys.filter(ledger.holds)
         ledger.finish(flight.steps, flight.results, sentAt: flight.sentAt, now)
+        for (step, result) in zip(flight.steps, flight.results) {
+            guard case .put = step.action else { continue }
+            if case .conflict(let version) = result { conflicts[step.key] = .some(version) }
+            guard case .held(let receipt, _) = result else { continue }
+            conflicts[step.key] = nil
+            acknowledged[step.key] = Int(receipt.prefix { $0 != "-" })
+        }
         for (step, result) in zip(flight.steps, flight.results) where held.contains(step.key) {
             if ledger.holds(step.key) {
-                try #require(result != .gone && result != .replaced, "seed \(seed)")
+                // A result may be ignored only if the session has written the key since, or is writing it.
+                var later = ledger
+                let isOvertaken = later.beginDeletes([step.key]).map(\.action) != [step.deletion]
+                try #require(isOvertaken || result != .gone && result != .replaced, "seed \(seed)")
                 if case .outdated = result { adoptions += 1 }
             } else {
                 let loss = try #require(ledger.lostKeys.first { $0.key == step.key.description }, "seed \(seed)")
@@ -161,23 +209,47 @@ private struct SessionWorld {
         }
     }
 
+    private mutating func nextVersion() -> Version {
+        writes += 1
+        return Version(ballot: .zero, sequence: writes)
+    }
+
+    private mutating func serveLate(_ stray: (step: SessionStep, puts: Int)) throws {
+        let (key, before) = (stray.step.key, stored[stray.step.key]?.put)
+        let wasDisturbed = disturbed.contains(key)
+        _ = serve(stray.step)
+        guard case .put = stray.step.action, stored[key]?.put != before else { return }
+        let replacesLaterPut = before.map { $0 > stray.puts && $0 == acknowledged[key] } ?? false
+        try #require(!replacesLaterPut, "seed \(seed): a late put replaced a later one")
+        if wasDisturbed { disturbed.insert(key) }
+    }
+
     private mutating func serve(_ step: SessionStep) -> SessionStep.Result {
         switch step.action {
-        case .put:
+        case .put(_, let version):
+            guard stored[step.key]?.version == version else { return .conflict(stored[step.key]?.version) }
             puts += 1
-            let record = Stored(put: puts, expiry: now + ledger.ttl)
+            let record = Stored(put: puts, version: nextVersion(), expiry: now + ledger.ttl)
             stored[step.key] = record
             disturbed.remove(step.key)
-            return .held(receipt: record.receipt)
+            return .held(receipt: record.receipt, version: record.version)
         case .renew(let receipt), .delete(let receipt):
             guard var record = stored[step.key] else { return .gone }
             guard record.receipt == receipt else {
                 return receipt.hasPrefix("\(record.put)-") ? .outdated(receipt: record.receipt) : .replaced
             }
             record.renewals += 1
+            record.version = nextVersion()
             record.expiry = now + ledger.ttl
             stored[step.key] = step.action == .delete(receipt: receipt) ? nil : record
-            return stored[step.key] == nil ? .deleted : .held(receipt: record.receipt)
+            return stored[step.key] == nil ? .deleted : .held(receipt: record.receipt, version: record.version)
         }
+    }
+}
+
+extension SessionStep {
+    /// The delete with the same receipt.
+    fileprivate var deletion: Action {
+        if case .renew(let receipt) = action { .delete(receipt: receipt) } else { action }
     }
 }

@@ -28,6 +28,19 @@ import Testing
         #expect(store.requests.count == 1)
     }
 
+    @Test func `a put is repeated without its condition on a node of release 0.5.0`() async throws {
+        let store = ScriptedStore(
+            .problem(400, "malformed_json"), written, .json(#"{"results":[{"op":"delete","key":"k","status":204}]}"#))
+        try await store.whileListening { address in
+            try await StoreClient(address, timeout: .seconds(120)).withSession(ttl: .seconds(600)) {
+                try await $0.put("k", "v")
+                #expect($0.holds("k"))
+            }
+        }
+        let lengths = store.requests.compactMap { $0.headers.first(name: "content-length").flatMap { Int($0) } }
+        #expect(lengths.count == 3 && lengths[0] - lengths[1] == #","if_version":"absent""#.count)
+    }
+
     @Test func `a key is lost when its renewals hang`() async throws {
         try await ScriptedStore(written, .silence).whileListening { address in
             let lost = try await StoreClient(address).withSession(ttl: .seconds(4)) { session in

@@ -14,6 +14,25 @@ import Testing
         return state
     }
 
+    @Test func `only rejections without a long pause end a loaded view`() {
+        var state = ViewState(maximumBytes: 300, rejectionTimeout: .seconds(100))
+        _ = state.beginStream()
+        state.apply(.reset(position: "1"))
+        state.apply(page: [], isLast: true, afterReset: 1)
+        _ = state.beginStream()
+        state.apply(.heartbeat(position: "1", isBehind: false))
+        let start = ContinuousClock.now
+        let failures: [(Int, StoreError.Kind)] = [
+            (0, .refused), (50, .refused), (100, .notThisStore), (150, .invalid), (200, .refused), (250, .refused),
+        ]
+        for (second, kind) in failures {
+            state.handleFailure(StoreError(kind, ""), start + .seconds(second))
+            #expect(!state.isEnded && state.error == nil && state.lastError?.kind == kind)
+        }
+        state.handleFailure(StoreError(.refused, ""), start + .seconds(300))
+        #expect(state.isEnded && state.error?.kind == .refused)
+    }
+
     @Test func `view keys are compared bytewise, outlive their expiry time, and are limited in number`() {
         #expect(loaded(["\u{E9}", "e\u{301}"]).snapshot.count == 2)
         let state = loaded(["a", "b", "c"])

@@ -67,7 +67,7 @@ import Testing
         let (bad, good) = try await (FakeServer(.disconnect), FakeServer(.event))
         let client = client(bad, good)
         var events = try await client.events("/watch", after: "6")
-        let event = try await client.nextEvent(&events)
+        let event = try await events.next()
         #expect(event?.id == "7")
         #expect(good.requests == ["GET /watch 6"] && bad.requests.count <= 1)
     }

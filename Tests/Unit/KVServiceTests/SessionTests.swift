@@ -1,3 +1,4 @@
+import KVNode
 import KVOperations
 import KVProtocols
 import KVSecurity
@@ -28,7 +29,7 @@ import Testing
         async throws
     {
         let fixture = Fixture(.init(level: level, outcomes: [stored([1], expiry), written]))
-        guard case .stored(let next) = try await run([.renew(key, receipt)], on: fixture)[0] else {
+        guard case .stored(let next, version) = try await run([.renew(key, receipt)], on: fixture)[0] else {
             Issue.record("the renewal failed")
             return
         }
@@ -51,6 +52,16 @@ import Testing
                 #expect(fixture.operations == [.get(key)])
             }
         }
+    }
+
+    @Test func `a put keeps the client's condition, and is not retried if that fails`() async throws {
+        let fixture = Fixture(.init(outcomes: [.conditionFailed(current: version), written]))
+        guard case .failed(let failure) = try await run([.put(key, value: [1], .absent)], on: fixture)[0] else {
+            Issue.record("the put did not fail")
+            return
+        }
+        #expect(failure.outcome == .conditionFailed(current: version))
+        #expect(fixture.operations == [.put(key, value: [1], expiresAt: Fixture.now + 10_000, .absent)])
     }
 
     @Test func `a request beyond the limits applies nothing`() async throws {

@@ -110,7 +110,7 @@ struct LockWaiter {
         while let item = try await events.nextItem() {
             switch item {
             case .reset: if try await store.get(key) == nil { return }
-            case .change(.delete, _), .change(.expire, _): return
+            case .change(.delete, _, _), .change(.expire, _, _): return
             default: break
             }
         }

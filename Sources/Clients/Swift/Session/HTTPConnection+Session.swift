@@ -9,15 +9,16 @@ extension HTTPConnection {
         let document = SessionRequestBody(ttl: try Arguments.ttlSeconds(ttl), operations: steps.map { .init($0) })
         let headers = [("content-type", Reply.jsonMediaType)]
         var request = Request(.post, "/session", headers: headers, body: try Request.json(document), isWrite: true)
+        // The server gets only `timeout`, so that an unavailable partition does not hold back the other keys' results.
+        // A late response is still useful, and the session does not wait for it before it sends another renewal.
+        if steps.allSatisfy(\.isRenewal) { request.extraResponseTime = min(ttl, timeout * 8) }
         var retryBudget = RetryBudget(within: timeout)
         return try await retryBudget.run(isWrite: true) { retryBudget throws(StoreError) in
             var server = try await selectServer(nil, requiresRecentResponse: true, retryBudget)
             // The caller's `timeout` already leaves time to try another server.
             server.reservesFailoverTime = false
             do throws(StoreError) {
-                return try await sendAttempt(request, server, retryBudget) { reply throws(StoreError) in
-                    try results(of: document.operations, in: reply)
-                }
+                return try await send(document, as: request, server, retryBudget)
             } catch {
                 guard error.code == "unknown_path" else { throw error }
                 // Close the connection, because a load balancer may choose another node only for a new connection.
@@ -28,6 +29,25 @@ extension HTTPConnection {
                 recordServerFailure(failure, at: server.address)
                 throw failure
             }
+        }
+    }
+
+    private func send(
+        _ document: SessionRequestBody, as request: Request, _ server: SelectedServer, _ retryBudget: RetryBudget
+    ) async throws(StoreError) -> [SessionStep.Result] {
+        do throws(StoreError) {
+            return try await sendAttempt(request, server, retryBudget) { reply throws(StoreError) in
+                try results(of: document.operations, in: reply)
+            }
+        } catch {
+            // Release 0.5.0 rejects the whole request if a put has a condition.
+            guard error.code == "malformed_json", document.operations.contains(where: { $0.ifVersion != nil }) else {
+                throw error
+            }
+            var (document, request) = (document, request)
+            for index in document.operations.indices { document.operations[index].ifVersion = nil }
+            request.body = try Request.json(document)
+            return try await send(document, as: request, server, retryBudget)
         }
     }
 
@@ -53,13 +73,20 @@ private struct SessionRequestBody: Encodable {
         let key: String
         var value: String?
         var encoding: String?
+        var ifVersion: String?
         var receipt: String?
+
+        private enum CodingKeys: String, CodingKey {
+            case op, key, value, encoding, receipt
+            case ifVersion = "if_version"
+        }
 
         init(_ step: SessionStep) {
             key = step.key.description
             switch step.action {
-            case .put(let bytes):
+            case .put(let bytes, let version):
                 op = "put"
+                ifVersion = version?.description ?? "absent"
                 value = Data(bytes).base64EncodedString()
                 encoding = "base64"
             case .renew(let lastReceipt):
@@ -75,11 +102,12 @@ private struct SessionRequestBody: Encodable {
         /// another operation.
         func result(_ result: BatchResultsDocument.Result) -> SessionStep.Result? {
             guard result.op == op, result.key.utf8.elementsEqual(key.utf8) else { return nil }
+            let version: Version? = result.version.flatMap { Version($0) }
             return switch result.status {
-            case 200 where op != "delete": result.receipt.map { .held(receipt: $0) }
+            case 200 where op != "delete": result.receipt.map { .held(receipt: $0, version: version) }
             case 204 where op == "delete": .deleted
             case 404 where op != "put": .gone
-            case 412 where op != "put": .replaced
+            case 412: op == "put" ? .conflict(version) : .replaced
             case 409 where op != "put" && result.code == "receipt_outdated":
                 result.receipt.map { .outdated(receipt: $0) }
             default: Reply.failure(ProblemDocument(result), isWrite: true, version: nil).map { .failed($0) }
@@ -88,5 +116,5 @@ private struct SessionRequestBody: Encodable {
     }
 
     let ttl: Double
-    let operations: [Operation]
+    var operations: [Operation]
 }

@@ -7,16 +7,18 @@ struct SessionKeeper: Sendable {
     let ledger: Monitor<SessionLedger>
     private let connection: any StoreConnection
     private let ttl: Duration
+    private let log: ClientLog
 
-    init(_ connection: any StoreConnection, ttl: Duration) {
-        self.connection = connection
+    init(_ store: StoreClient, ttl: Duration) {
+        connection = store.connection
+        log = store.log
         self.ttl = ttl
-        ledger = Monitor(SessionLedger(ttl: ttl))
+        ledger = Monitor(SessionLedger(ttl: ttl, maximumRenewalTimeout: store.timeout / 2))
     }
 
     /// The timeout of a renewal or delete. It is short enough that, if a node hangs, there is time to repeat the
     /// request on another node.
-    private var requestTimeout: Duration { min(ttl / 4, connection.timeout / 2) }
+    private var requestTimeout: Duration { ledger.read(\.renewalTimeout) }
 
     /// Marks overdue keys as lost and then reads the ledger, so that detecting a loss never depends on a timer or a
     /// response.
@@ -36,16 +38,18 @@ struct SessionKeeper: Sendable {
                 if !steps.isEmpty { group.addTask { _ = await send(steps, within: requestTimeout) } }
                 await ledger.wait(until: next) { $0.isClosed || $0.nextRenewalAt != next }
             }
+            group.cancelAll()
         }
     }
 
     func put(_ values: [Key: [UInt8]]) async throws(StoreError) {
         var remaining = values
+        var conflicts: [Key: Version?] = [:]
         var retryBudget = RetryBudget(within: connection.timeout)
         while !remaining.isEmpty {
             await waitForAnyIdleKey(Set(remaining.keys), until: retryBudget.deadline)
             if Task.isCancelled { throw .cancellation(isWrite: true, isSent: false) }
-            let steps = try ledger.update { $0.beginPuts(remaining, .now) }.get()
+            let steps = try ledger.update { $0.beginPuts(remaining, conflicts: conflicts, .now) }.get()
             // The timeout is at most half the TTL. One slow partition delays the whole response, and the receipts in it
             // must arrive in time to renew the keys.
             let timeout = min(ttl / 2, retryBudget.attemptTimeout(isWrite: true, reservesFailoverTime: true))
@@ -54,13 +58,18 @@ struct SessionKeeper: Sendable {
             let results = await Task { await send(steps, within: timeout) }.value
             var errors: [StoreError] = steps.isEmpty ? [Self.keyBusyError] : []
             for (step, result) in zip(steps, results) {
-                if case .failed(let error) = result { errors.append(error) } else { remaining[step.key] = nil }
+                switch result {
+                case .failed(let error): errors.append(error)
+                case .conflict(let version): conflicts[step.key] = .some(version)
+                default: remaining[step.key] = nil
+                }
             }
             guard
                 let error = errors.first(where: \.mayHaveHappened) ?? errors.first(where: { !$0.isRetryable })
                     ?? errors.first
             else {
-                retryBudget.restartTimeout()
+                if steps.contains(where: { remaining[$0.key] == nil }) { retryBudget.restartTimeout() }
+                guard retryBudget.hasTime(after: .zero) else { throw Self.contentionError }
                 continue
             }
             guard error.isRetryable, await retryBudget.backoff() || Task.isCancelled else { throw error }
@@ -92,6 +101,19 @@ struct SessionKeeper: Sendable {
         return Task.isCancelled ? .cancellation(isWrite: true, isSent: failure.mayHaveHappened) : failure
     }
 
+    /// Logs the keys that may exist again after their deletion.
+    /// - Parameter keys: the keys that were deleted; `nil` for all.
+    func reportStrayPuts(among keys: Set<Key>?) {
+        let found: [Key] = ledger.update { $0.takeKeysWithStrayPuts(among: keys) }
+        guard let first = found.first else { return }
+        let others: String = found.count > 1 ? " and \(found.count - 1) more" : ""
+        log.warn(
+            "the session's key \"\(first)\"\(others) may still appear for one TTL, because a put had an unknown outcome"
+        )
+    }
+
+    private static let contentionError = StoreError(
+        .notApplied, "another writer keeps changing the key; give each session its own keys", code: "timeout")
     private static let keyBusyError = StoreError(
         .notApplied, "an earlier request for the key is still in flight; retry later")
 

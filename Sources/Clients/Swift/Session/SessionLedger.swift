@@ -2,9 +2,9 @@ internal import KVProtocols
 
 /// A session's state machine, without I/O or a clock. It decides which requests to send, and which keys are lost.
 ///
-/// A *step* is a put, renewal or delete of one key. Every step that `beginPuts`, `beginRenewals` or `beginDeletes`
-/// returns is in flight until the caller passes it to `finish`, which the caller must do. An *idle* key has no step in
-/// flight, and only an idle key can begin another step.
+/// A *step* is a put, renewal or delete of one key. The caller must pass every step that a `begin` method returns to
+/// `finish`. Until then, a put or delete is *in flight*. Only an *idle* key, which has neither in flight, can begin
+/// another step. Renewals hold up nothing, so a slow one can still succeed while it is repeated.
 struct SessionLedger: Sendable {
     typealias Instant = ContinuousClock.Instant
 
@@ -17,27 +17,38 @@ struct SessionLedger: Sendable {
     private struct HeldKey {
         /// The server's token for the session's last write of the key. Renewals and deletes are conditional on it.
         var receipt: String
+        /// The version that the next put expects to replace.
+        var version: Version?
         /// When the key is considered lost: one TTL after the last confirmed write was sent.
         var deadline: Instant
         var renewAt: Instant
-        /// Whether the next renewal repeats one that failed or had an outdated receipt.
+        /// Whether the next renewal repeats one that failed, is slow or had an outdated receipt.
         var isRenewalRetry = false
-        /// Whether a renewal with this receipt has an unknown outcome.
-        var hasUnknownRenewalOutcome = false
+        /// The renewals with this receipt that may have been applied: how many, and when the first was sent.
+        var openRenewals: (count: Int, since: Instant)?
         /// Whether the application has requested the key's deletion. The key is then neither renewed nor reported as
         /// lost.
         var isDeleteRequested = false
         var lastError: StoreError?
+
+        mutating func closeRenewal() { openRenewals = openRenewals.flatMap { $0 > 1 ? ($0 - 1, $1) : nil } }
     }
 
     let ttl: Duration
+    /// How long a renewal may take before it is repeated.
+    let renewalTimeout: Duration
+    /// Up to `maximumKeys` keys with a put that had an unknown outcome. Such a put can arrive after a delete.
+    private var keysWithStrayPuts: Set<Key> = []
     private var heldKeys: [Key: HeldKey] = [:]
     private(set) var inFlightKeys: Set<Key> = []
     /// The most recently lost keys, at most `maximumKeys` of them, oldest first.
     private(set) var lostKeys: [LostKey] = []
     private(set) var isClosed = false
 
-    init(ttl: Duration) { self.ttl = ttl }
+    init(ttl: Duration, maximumRenewalTimeout: Duration = .seconds(5)) {
+        self.ttl = ttl
+        renewalTimeout = min(ttl / 4, maximumRenewalTimeout)
+    }
 
     /// The earliest time at which a key is lost unless it is renewed.
     var deadline: Instant? { heldKeys.values.lazy.filter { !$0.isDeleteRequested }.map(\.deadline).min() }
@@ -56,7 +67,10 @@ struct SessionLedger: Sendable {
     }
 
     /// Returns the puts of as many idle keys as fit in one request.
-    mutating func beginPuts(_ values: [Key: [UInt8]], _ now: Instant) -> Result<[SessionStep], StoreError> {
+    /// - Parameter conflicts: the versions that earlier attempts of these puts have found.
+    mutating func beginPuts(_ values: [Key: [UInt8]], conflicts: [Key: Version?] = [:], _ now: Instant)
+        -> Result<[SessionStep], StoreError>
+    {
         expireOverdueKeys(now)
         guard !isClosed else { return .failure(StoreError(.invalid, "the session has ended; start another one")) }
         guard inFlightKeys.union(heldKeys.keys).union(values.keys).count <= Self.maximumKeys else {
@@ -67,21 +81,32 @@ struct SessionLedger: Sendable {
         for (key, value) in values.sorted(by: { $0.key < $1.key }) where !inFlightKeys.contains(key) {
             bytes += key.bytes.count + value.count
             if bytes > Self.maximumRequestBytes { break }
-            steps.append(SessionStep(key: key, action: .put(value)))
+            steps.append(
+                SessionStep(key: key, action: .put(value, ifVersion: conflicts[key] ?? heldKeys[key]?.version)))
         }
         return .success(markInFlight(steps))
     }
 
-    /// Returns the renewals to send now. If only retries of earlier renewals are due, it returns all idle keys'
-    /// retries. If a regular renewal is due, it renews all idle keys, even those that are not due, so that they share
-    /// one request from then on.
+    /// Returns the renewals to send now. If a regular renewal is due, it renews all idle keys, even those that are not
+    /// due, so that they share one request from then on.
     mutating func beginRenewals(_ now: Instant) -> [SessionStep] {
         expireOverdueKeys(now)
         let idle = renewableKeys
         let due = idle.filter { $0.value.renewAt <= now }
-        guard !due.isEmpty else { return [] }
-        let keysToRenew = due.allSatisfy(\.value.isRenewalRetry) ? idle.filter(\.value.isRenewalRetry) : idle
-        return markInFlight(keysToRenew.map { SessionStep(key: $0.key, action: .renew(receipt: $0.value.receipt)) })
+        return (due.allSatisfy(\.value.isRenewalRetry) ? due : idle).sorted { $0.key < $1.key }.map { key, held in
+            heldKeys[key]?.openRenewals = ((held.openRenewals?.count ?? 0) + 1, held.openRenewals?.since ?? now)
+            heldKeys[key]?.isRenewalRetry = true
+            heldKeys[key]?.renewAt = now + renewalTimeout
+            return SessionStep(key: key, action: .renew(receipt: held.receipt))
+        }
+    }
+
+    /// Returns the keys that a delayed put could create again after their deletion, and forgets them.
+    /// - Parameter keys: the keys that were deleted; `nil` for all.
+    mutating func takeKeysWithStrayPuts(among keys: Set<Key>?) -> [Key] {
+        let found: Set<Key> = keysWithStrayPuts.intersection(keys ?? keysWithStrayPuts)
+        keysWithStrayPuts.subtract(found)
+        return found.sorted()
     }
 
     /// Stops renewing the keys, and returns the deletes for the keys that have no request in flight.
@@ -103,53 +128,57 @@ struct SessionLedger: Sendable {
         return inFlightKeys.union(heldKeys.keys)
     }
 
-    /// Records the result of each step, which makes its key idle again.
+    /// Records the result of each step.
     mutating func finish(_ steps: [SessionStep], _ results: [SessionStep.Result], sentAt: Instant, _ now: Instant) {
         // Expire keys first, so that a late response cannot hide that a key may have been absent.
         expireOverdueKeys(now)
         for (step, result) in zip(steps, results) {
-            inFlightKeys.remove(step.key)
+            if !step.isRenewal { inFlightKeys.remove(step.key) }
             switch (step.action, result) {
-            case (.put, .held(let receipt)):
-                heldKeys[step.key] = makeConfirmedKey(receipt, sentAt)
+            case (.put, .held(let receipt, let version)):
+                heldKeys[step.key] = HeldKey(
+                    receipt: receipt, version: version, deadline: sentAt + ttl, renewAt: sentAt + ttl / 3)
                 forgetLoss(of: step.key)
             case (.put, .failed(let error)) where error.mayHaveHappened:
+                if keysWithStrayPuts.count < Self.maximumKeys { keysWithStrayPuts.insert(step.key) }
                 heldKeys[step.key]?.lastError = error
                 markLost(step.key, .unconfirmed)
             case (.put, _): break
-            default: finishRenewalOrDelete(step, result, sentAt: sentAt, now)
+            case (.renew(let receipt), _), (.delete(let receipt), _):
+                finishRenewalOrDelete(step, receipt: receipt, result, sentAt: sentAt, now)
             }
         }
     }
 
     private mutating func finishRenewalOrDelete(
-        _ step: SessionStep, _ result: SessionStep.Result, sentAt: Instant, _ now: Instant
+        _ step: SessionStep, receipt sentReceipt: String, _ result: SessionStep.Result, sentAt: Instant, _ now: Instant
     ) {
         guard var heldKey = heldKeys[step.key] else { return }
+        if case .held = result { heldKey.deadline = max(heldKey.deadline, sentAt + ttl) }
+        // If the receipt has changed, the result describes a record that the session itself has replaced since.
+        guard sentReceipt == heldKey.receipt else { return heldKeys[step.key] = heldKey }
         switch result {
-        case .held(let receipt):
-            let before = heldKey
-            heldKey = makeConfirmedKey(receipt, sentAt)
-            heldKey.isDeleteRequested = before.isDeleteRequested
-            heldKey.hasUnknownRenewalOutcome = before.hasUnknownRenewalOutcome && receipt == before.receipt
-        case .outdated(let receipt) where heldKey.hasUnknownRenewalOutcome:
-            heldKey.receipt = receipt
-            heldKey.hasUnknownRenewalOutcome = false
-            heldKey.isRenewalRetry = true
-            heldKey.renewAt = now
-        case .outdated, .replaced: return markLost(step.key, .replaced)
-        case .gone, .deleted: return markLost(step.key, .gone)
         case .failed(let error):
-            if case .renew = step.action, error.mayHaveHappened { heldKey.hasUnknownRenewalOutcome = true }
+            if step.isRenewal, !error.mayHaveHappened { heldKey.closeRenewal() }
             heldKey.lastError = error
-            heldKey.isRenewalRetry = true
-            heldKey.renewAt = now + min(ttl / 20, .seconds(1))
+            heldKey.renewAt = min(heldKey.renewAt, now + min(ttl / 20, .seconds(1)))
+        case .held(let receipt, let version):
+            if receipt == heldKey.receipt { heldKey.closeRenewal() } else { heldKey.openRenewals = nil }
+            (heldKey.receipt, heldKey.version, heldKey.lastError) = (receipt, version, nil)
+            (heldKey.isRenewalRetry, heldKey.renewAt) = (false, heldKey.deadline - ttl + ttl / 3)
+        case _ where inFlightKeys.contains(step.key):
+            // The renewal may have found the effect of the session's own put or delete.
+            heldKey.closeRenewal()
+        case .outdated(let receipt):
+            if step.isRenewal { heldKey.closeRenewal() }
+            guard let applied = heldKey.openRenewals.take() else { return markLost(step.key, .replaced) }
+            // This confirms one of the open renewals, even if each takes longer than its timeout.
+            heldKey.deadline = max(heldKey.deadline, applied.since + ttl)
+            (heldKey.receipt, heldKey.isRenewalRetry, heldKey.renewAt) = (receipt, true, now)
+        case .replaced, .conflict: return markLost(step.key, .replaced)
+        case .gone, .deleted: return markLost(step.key, .gone)
         }
         heldKeys[step.key] = heldKey
-    }
-
-    private func makeConfirmedKey(_ receipt: String, _ sentAt: Instant) -> HeldKey {
-        HeldKey(receipt: receipt, deadline: sentAt + ttl, renewAt: sentAt + ttl / 3)
     }
 
     private mutating func markInFlight(_ steps: [SessionStep]) -> [SessionStep] {

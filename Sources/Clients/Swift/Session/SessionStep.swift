@@ -4,14 +4,18 @@ package import KVProtocols
 /// write of the key.
 package struct SessionStep: Hashable, Sendable {
     package enum Action: Hashable, Sendable {
-        case put([UInt8])
+        /// Applies only if the key has this version, or is absent for `nil`. A delayed put therefore cannot replace a
+        /// later one.
+        case put([UInt8], ifVersion: Version? = nil)
         case renew(receipt: String)
         case delete(receipt: String)
     }
 
     package enum Result: Hashable, Sendable {
-        /// The put or renewal succeeded.
-        case held(receipt: String)
+        /// The put or renewal succeeded. Release 0.5.0 returns no version.
+        case held(receipt: String, version: Version? = nil)
+        /// The put was not applied, because the key has this version, or is absent.
+        case conflict(Version?)
         case deleted
         /// The key expired, or another writer deleted it.
         case gone
@@ -26,4 +30,6 @@ package struct SessionStep: Hashable, Sendable {
 
     package let key: Key
     package let action: Action
+
+    var isRenewal: Bool { if case .renew = action { true } else { false } }
 }

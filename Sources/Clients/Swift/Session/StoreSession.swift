@@ -7,7 +7,8 @@ extension StoreClient {
     /// that. The final deletion of the keys is retried for the client's timeout or the TTL, whichever is less. Any
     /// remaining keys then expire, and the result of `body` is still returned.
     ///
-    /// Cost: one request every third of the TTL, with a write for each key. Renewals change the keys' versions.
+    /// Cost: one request every third of the TTL, with a write for each key. Renewals change the keys' versions. With
+    /// the default timeout, the keys survive an outage of two thirds of the TTL minus 5 s.
     /// - Parameters:
     ///   - ttl: the time until the keys of a crashed process expire, from 1 second to 24 hours.
     ///   - body: the work during which the keys exist.
@@ -35,12 +36,13 @@ public final class StoreSession: Sendable {
     /// Starts a session. The caller must end it with `close`.
     package init(_ store: StoreClient, ttl: Duration) throws(StoreError) {
         try Self.validate(ttl: ttl, [])
-        let keeper = SessionKeeper(store.connection, ttl: ttl)
+        let keeper = SessionKeeper(store, ttl: ttl)
         self.keeper = keeper
         renewalTask = Task { await keeper.renewUntilClosed() }
     }
 
-    /// Durably writes a key, replacing any value, and keeps it alive. This also restores a lost key.
+    /// Durably writes a key, replacing any value, and keeps it alive. This also restores a lost key. On servers from
+    /// release 0.6.0, an earlier put that was delayed cannot replace this one.
     /// - Parameters:
     ///   - key: 1 to 480 bytes of UTF-8, none of them 0.
     ///   - value: up to 64 KiB.
@@ -66,9 +68,13 @@ public final class StoreSession: Sendable {
     }
 
     /// Durably deletes a key if it still has the session's value, and removes it from `lost`.
+    ///
+    /// If a put of the key has had an unknown outcome, it can still create the key for one TTL. That is logged.
     /// - Throws: the errors of `StoreClient.delete`. The key is no longer renewed even then, so it expires.
     public func delete(_ key: String) async throws(StoreError) {
-        if let failure = await keeper.delete([try Arguments.validatedKey(key)]) { throw failure }
+        let keys: Set<Key> = [try Arguments.validatedKey(key)]
+        defer { keeper.reportStrayPuts(among: keys) }
+        if let failure = await keeper.delete(keys) { throw failure }
     }
 
     /// Whether the key was put, and has not been deleted or reported lost. Sends no request.
@@ -113,6 +119,7 @@ public final class StoreSession: Sendable {
         let keys = keeper.ledger.update { $0.close(.now) }
         let failure = await Task { [keeper] in await keeper.delete(keys) }.value
         await renewalTask.value
+        keeper.reportStrayPuts(among: nil)
         return failure
     }
 

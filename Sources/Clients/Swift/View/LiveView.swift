@@ -8,16 +8,45 @@ extension StoreClient {
     ///   - maximumBytes: the limit for the total size of the keys and values. Each key counts an extra 128 bytes. The
     ///     default is 64 MiB.
     ///   - body: runs once the keys are loaded.
-    /// - Throws: `StoreError` of the kind `unavailable` if loading takes longer than the client's timeout. Otherwise
-    ///   the error of `body`, or else the error that ended the view: `refused`, `notThisStore` or `invalid`. Exceeding
-    ///   `maximumBytes` gives `invalid` with the code `view_too_large`. Outages do not end a view.
+    /// - Throws: `StoreError` of the kind `unavailable` if loading takes longer than the client's timeout, or another
+    ///   kind if a server rejects it. Otherwise the error of `body`, or else the error that ended the view: `invalid`
+    ///   with the code `view_too_large` if it exceeds `maximumBytes`, or `refused` if its token has been rejected for
+    ///   15 minutes. No other error ends a view that has loaded.
     public nonisolated(nonsending) func withView<Value>(
         _ prefix: String, maximumBytes: Int = 64 << 20, _ body: nonisolated(nonsending) (LiveView) async throws -> Value
     ) async throws -> Value {
+        try await withView(prefix, maximumBytes: maximumBytes, rejectionTimeout: LiveView.defaultRejectionTimeout, body)
+    }
+
+    /// Like `withView(_:maximumBytes:_:)`. The view ends when its token has been rejected for `rejectionTimeout`, or at
+    /// the first rejection if that is zero.
+    public nonisolated(nonsending) func withView<Value>(
+        _ prefix: String, maximumBytes: Int = 64 << 20, rejectionTimeout: Duration,
+        _ body: nonisolated(nonsending) (LiveView) async throws -> Value
+    ) async throws -> Value {
         guard maximumBytes > 0 else { throw StoreError(.invalid, "maximumBytes must be greater than 0") }
-        let state = Monitor(ViewState(maximumBytes: maximumBytes))
+        return try await withView(
+            of: WatchTarget(keyOrPrefix: prefix, isExactKey: false, includesValues: true, isForView: true),
+            ViewState(maximumBytes: maximumBytes, rejectionTimeout: rejectionTimeout), body)
+    }
+
+    /// Like `withView(_:maximumBytes:rejectionTimeout:_:)`, for exactly one key, such as a lock without its waiters.
+    public nonisolated(nonsending) func withView<Value>(
+        key: String, rejectionTimeout: Duration = LiveView.defaultRejectionTimeout,
+        _ body: nonisolated(nonsending) (LiveView) async throws -> Value
+    ) async throws -> Value {
+        try await withView(
+            of: WatchTarget(keyOrPrefix: key, isExactKey: true, includesValues: true, isForView: true),
+            ViewState(maximumBytes: .max, rejectionTimeout: rejectionTimeout), body)
+    }
+
+    private nonisolated(nonsending) func withView<Value>(
+        of target: WatchTarget, _ initialState: ViewState,
+        _ body: nonisolated(nonsending) (LiveView) async throws -> Value
+    ) async throws -> Value {
+        let state = Monitor(initialState)
         // This is not a child task, because the view must stay current while a cancelled body cleans up.
-        let feeder = Task { await ViewFeeder(connection: connection, prefix: prefix, state: state).run() }
+        let feeder = Task { await ViewFeeder(connection: connection, target: target, state: state, log: log).run() }
         let view = LiveView(state: state)
         let result: Result<Value, any Error>
         do {
@@ -36,7 +65,8 @@ extension StoreClient {
 /// An in-memory copy of the keys under a prefix, from `StoreClient.withView`. Any task may read it, without a request.
 ///
 /// The view lags behind the cluster, so reads are not linearizable. A key never reverts to an older version, except
-/// when the view's watch resets and the keys are reloaded. During an outage, the view keeps its last state.
+/// when the view's watch resets and the keys are reloaded. During an outage, the view keeps its last state and keeps
+/// trying. It logs a warning with the label `kvstore` when it has not been current for 2 s, and when it recovers.
 ///
 /// Iterating yields the current snapshot, and a new snapshot whenever the keys or `isCurrent` have changed. A slow
 /// reader skips to the latest snapshot. The iteration ends when the view ends or the task is cancelled, and throws if
@@ -44,6 +74,9 @@ extension StoreClient {
 public struct LiveView: AsyncSequence, Sendable {
     public typealias Element = ViewSnapshot
     public typealias Failure = StoreError
+
+    /// How long a view keeps trying while its token is rejected, as it is during a restore: 15 minutes.
+    public static let defaultRejectionTimeout = Duration.seconds(900)
 
     let state: Monitor<ViewState>
 
@@ -57,8 +90,15 @@ public struct LiveView: AsyncSequence, Sendable {
     /// latest writes. An unresponsive server is detected after 10 s.
     public var isCurrent: Bool { state.read(\.isCurrent) }
 
-    /// The error that ended the view, or else the latest error since the view was last current.
+    /// The error that ended the view. Until then, it is `lastError` if that has the kind `unavailable`, and otherwise
+    /// `nil`.
     public var error: StoreError? { state.read(\.error) }
+
+    /// The latest error since the view was last current. It does not mean that the view has ended.
+    public var lastError: StoreError? { state.read(\.lastError) }
+
+    /// Whether the view has stopped following changes permanently.
+    public var isEnded: Bool { state.read(\.isEnded) }
 
     public func makeAsyncIterator() -> AsyncIterator { AsyncIterator(state: state) }
 

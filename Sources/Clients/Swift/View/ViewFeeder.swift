@@ -3,15 +3,38 @@
 /// does not make it fall behind and reset again.
 struct ViewFeeder: Sendable {
     let connection: any StoreConnection
-    let prefix: String
+    let target: WatchTarget
     let state: Monitor<ViewState>
+    let log: ClientLog
 
     /// Runs the watch and the listings until the view has ended.
     func run() async {
         await run(until: { $0.isEnded }) {
             async let listings: Void = listAfterResets()
+            async let reports: Void = logOutages()
             await runWatch()
-            await listings
+            _ = await (listings, reports)
+        }
+        if let error = state.read({ $0.isLoaded ? $0.finalError : nil }) { log.warn("\(name) has ended: \(error)") }
+    }
+
+    private var name: String { "the view of \"\(target.keyOrPrefix)\"" }
+
+    /// Logs when the view has not been current for two seconds, when the kind of the cause changes, and when it has
+    /// recovered.
+    private func logOutages() async {
+        await state.wait { $0.isLoaded }
+        while !Task.isCancelled, !state.read(\.isEnded) {
+            await state.wait { !$0.isCurrent }
+            await state.wait(until: .now + .seconds(2)) { $0.isCurrent }
+            var loggedKinds: Set<StoreError.Kind?> = []
+            while !Task.isCancelled, state.read({ !$0.isCurrent && !$0.isEnded }) {
+                let error: StoreError? = state.read(\.lastError)
+                log.warn("\(name) is not current, and keeps trying: \(error?.message ?? "it has not caught up")")
+                loggedKinds.formUnion([nil, error?.kind])
+                await state.wait { [loggedKinds] in $0.isCurrent || !loggedKinds.contains($0.lastError?.kind) }
+            }
+            if !loggedKinds.isEmpty, state.read(\.isCurrent) { log.warn("\(name) is current again") }
         }
     }
 
@@ -31,17 +54,17 @@ struct ViewFeeder: Sendable {
 
     private func readStream(after position: String?) async {
         do throws(StoreError) {
-            var stream = try await connection.watch(
-                WatchTarget(keyOrPrefix: prefix, isExactKey: false, includesValues: true, reportsLag: true),
-                after: position,
-                RetryBudget(within: connection.timeout))
+            var stream = try await connection.watch(target, after: position, RetryBudget(within: connection.timeout))
             while !Task.isCancelled, var item = try await stream.next() {
                 // Decode the change before taking the lock, because decoding a large value would block readers.
-                if case .change(let kind, let decode) = item { item = .change(kind) { [change = decode()] in change } }
+                if case .change(let kind, _, let decode) = item {
+                    guard let change = decode() else { throw .invalidChangeEvent }
+                    item = .change(kind) { change }
+                }
                 state.update { $0.apply(item) }
             }
         } catch {
-            if !Task.isCancelled { state.update { $0.handleFailure(error) } }
+            if !Task.isCancelled { state.update { $0.handleFailure(error, .now) } }
         }
     }
 
@@ -53,20 +76,26 @@ struct ViewFeeder: Sendable {
     }
 
     private func listKeys(afterReset resetNumber: Int) async {
-        let request = ListingRequest(
-            selection: KeySelection(prefix: prefix), delimiter: nil, includesValues: true, limit: .max)
         var retryBudget = RetryBudget(within: connection.timeout)
         var cursor = ""
         while !Task.isCancelled, state.read({ $0.needsListing(resetNumber) }) {
             do throws(StoreError) {
-                let page = try await connection.page(of: request, after: cursor)
+                let page = try await fetchPage(after: cursor)
                 state.update { $0.apply(page: page.entries, isLast: page.cursor == nil, afterReset: resetNumber) }
                 cursor = page.cursor ?? ""
             } catch {
-                state.update { $0.handleFailure(error) }
+                if !Task.isCancelled { state.update { $0.handleFailure(error, .now) } }
                 _ = await retryBudget.backoffIgnoringDeadline()
             }
         }
+    }
+
+    private func fetchPage(after cursor: String) async throws(StoreError) -> (entries: [Entry], cursor: String?) {
+        if target.isExactKey { return (try await connection.get(target.keyOrPrefix).map { [$0] } ?? [], nil) }
+        let request = ListingRequest(
+            selection: KeySelection(prefix: target.keyOrPrefix), delimiter: nil, includesValues: true, limit: .max)
+        let page = try await connection.page(of: request, after: cursor)
+        return (page.entries, page.cursor)
     }
 
     /// Runs `work`, and cancels it once the view's state meets `condition`.

@@ -21,6 +21,9 @@ struct ViewState: Sendable {
 
     private let maximumBytes: Int
     private let maximumTombstones: Int
+    private let rejectionTimeout: Duration
+    /// The first and the latest of the rejections since the view was last current.
+    private var rejections: (first: ContinuousClock.Instant, latest: ContinuousClock.Instant)?
     private var map = VersionedMap()
     /// The entries that readers see while the phase is not `following`.
     private var lastPublishedEntries: [[UInt8]: Entry] = [:]
@@ -40,14 +43,18 @@ struct ViewState: Sendable {
     private(set) var position: String?
     private(set) var needsNewStream = false
     private(set) var isEnded = false
-    /// The error that ended the view, or else the latest error since the view was last current.
-    private(set) var error: StoreError?
+    /// The error that ended the view.
+    private(set) var finalError: StoreError?
+    /// The latest error since the view was last current.
+    private(set) var lastError: StoreError?
 
-    init(maximumBytes: Int, maximumTombstones: Int = 100_000) {
+    init(maximumBytes: Int, maximumTombstones: Int = 100_000, rejectionTimeout: Duration = .zero) {
         self.maximumBytes = maximumBytes
         self.maximumTombstones = maximumTombstones
+        self.rejectionTimeout = rejectionTimeout
     }
 
+    var error: StoreError? { isEnded ? finalError : lastError.flatMap { $0.isRetryable ? $0 : nil } }
     var isLoaded: Bool { changeCount > 0 }
     var isCurrent: Bool { phase == .following && isCaughtUp && !isEnded }
     var revision: Revision { Revision(changeCount: changeCount, isCurrent: isCurrent) }
@@ -81,10 +88,8 @@ struct ViewState: Sendable {
             position = newPosition ?? position
             resetCount += 1
         case _ where phase == .awaitingReset: break
-        case .change(_, let decode):
-            guard let change = decode() else {
-                return end(StoreError(.notThisStore, "the server sent an invalid change event"))
-            }
+        case .change(_, _, let decode):
+            guard let change = decode() else { return }
             pendingChanges.append(change)
             pendingChangeBytes += VersionedMap.size(key: change.key, value: change.value)
             if change.isLast { applyPendingChanges() }
@@ -109,16 +114,24 @@ struct ViewState: Sendable {
         checkLimits()
     }
 
-    mutating func handleFailure(_ failure: StoreError) {
+    /// Only the first load fails fast, because its errors are probably the caller's mistake. Later, one server's
+    /// response says little about the other servers, or about the next minute.
+    mutating func handleFailure(_ failure: StoreError, _ now: ContinuousClock.Instant) {
         guard !isEnded else { return }
-        if failure.code == "bad_event_id", position != nil { return restart() }
-        if failure.isRetryable { error = failure } else { end(failure) }
+        if failure.code == Reply.unknownPositionCode, position != nil { return restart() }
+        lastError = failure
+        guard isLoaded || failure.isRetryable else { return end(failure) }
+        guard failure.kind == .refused else { return }
+        // After a long pause between rejections, it is not known that the token has been invalid all that time.
+        let first = rejections.flatMap { now - $0.latest < .seconds(60) ? $0.first : nil } ?? now
+        rejections = (first, now)
+        if now - first >= rejectionTimeout { end(failure) }
     }
 
     mutating func end(_ failure: StoreError?) {
         guard !isEnded else { return }
         isEnded = true
-        error = failure
+        finalError = failure
     }
 
     private mutating func handleCaughtUp(hasPosition: Bool) {
@@ -128,7 +141,7 @@ struct ViewState: Sendable {
             changeCount += 1
         }
         guard phase == .following else { return }
-        error = nil
+        (lastError, rejections) = (nil, nil)
         if hasPosition { map.removeTombstones(fromStream: streamNumber) }
     }
 

@@ -1,7 +1,10 @@
 import KVClient
 import KVLimits
+import KVNode
 import KVNodeHTTP
 import KVHTTP
+import KVOperations
+import KVProtocols
 import KVService
 
 extension LocalConnection {
@@ -19,10 +22,13 @@ extension LocalConnection {
         }
         return zip(results, operations).map { result, operation in
             switch result {
-            case .stored(let receipt): return .held(receipt: receipt.description)
+            case .stored(let receipt, let version): return .held(receipt: receipt.description, version: version)
             case .outdated(let receipt): return .outdated(receipt: receipt.description)
             case .deleted: return .deleted
             case .failed(let failure):
+                if case .put = operation, case .conditionFailed(let current) = failure.outcome {
+                    return .conflict(current)
+                }
                 let error = StoreError(StatusMapping.problem(of: failure, to: operation), isWrite: true)
                 if error.code == StatusMapping.keyNotFoundProblem.code { return .gone }
                 return error.kind == .conflict ? .replaced : .failed(error)
@@ -40,7 +46,8 @@ extension SessionOperation {
             return receipt
         }
         switch step.action {
-        case .put(let value): self = .put(step.key, value: value)
+        case .put(let value, let version):
+            self = .put(step.key, value: value, version.map { .version([$0]) } ?? .absent)
         case .renew(let text): self = .renew(step.key, try receipt(text))
         case .delete(let text): self = .delete(step.key, try receipt(text))
         }

@@ -6,6 +6,8 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#include "descendants.h"
+
 typedef struct {
     pid_t process;
     int socket;
