@@ -3,10 +3,13 @@
 import asyncio
 import json
 import os
+import subprocess
+import sys
 import threading
 import unittest
 
 from async_case import AsyncCase, until
+from harness.processes import inherited
 from harness.suite import shared_cluster
 from harness.waiting import eventually
 from kvstore import Client, Invalid, OutcomeUnknown, Put, Refused, Reset, Unavailable
@@ -31,12 +34,23 @@ class ScriptedTests(unittest.TestCase):
         return [json.loads(body)["operations"][0]["op"] for _, body in self.mock.requests]
 
     def test_a_put_with_an_unknown_outcome_is_not_repeated_but_a_delete_is(self):
-        with self.client(HANG_UP, PUT, HANG_UP, DELETED).session(ttl=600) as session:
+        with (
+            self.assertLogs("kvstore") as logs,
+            self.client(HANG_UP, PUT, HANG_UP, DELETED).session(ttl=600) as session,
+        ):
             self.assertRaises(OutcomeUnknown, session.put, "k", b"")
             self.assertEqual(session.held, set())
             session.put("k", b"")
         self.assertEqual(self.sent(), ["put", "put", "delete", "delete"])
         self.assertRaisesRegex(Invalid, "has ended", session.put, "k", b"")
+        self.assertIn("'k' may still appear", logs.output[0])
+
+    def test_a_put_adopts_the_current_version_and_has_no_condition_on_release_0_5_0(self):
+        script = result("put", 412, version="1.2.3"), problem(400, "malformed_json"), PUT, DELETED
+        with self.client(*script).session(ttl=600) as session:
+            session.put("k", b"")
+        conditions = [json.loads(body)["operations"][0].get("if_version") for _, body in self.mock.requests[:3]]
+        self.assertEqual(conditions, ["absent", "1.2.3", None])
 
     def test_old_nodes_are_skipped_with_new_connections(self):
         with self.client(*[NODE] * 10, PUT, DELETED).session(ttl=600) as session:
@@ -105,6 +119,17 @@ class ClusterTests(unittest.TestCase):
                 self.assertEqual(list(store.keys("s/")), ["s/kept", "s/taken"])
             self.assertEqual([next(watch), next(watch).kind, next(watch).kind], [Reset(), "put", "delete"])
         self.assertEqual([(entry.value, entry.expires_at) for entry in store.entries("s/")], [(b"rival", None)])
+
+    def test_a_session_that_is_left_open_does_not_keep_the_interpreter_from_exiting(self):
+        script = """
+import sys, kvstore
+store = kvstore.Client(sys.argv[1])
+block = store.session(ttl=600)
+block.__enter__().put("open/a", b"")
+store._router.pool.clear()  # Leaving then needs a new connection, as it does after an idle period.
+"""
+        environment = inherited() | {"PYTHONPATH": os.pathsep.join(sys.path)}
+        subprocess.run([sys.executable, "-c", script, shared_cluster().url()], env=environment, timeout=120, check=True)
 
     def test_a_view_follows_a_full_session(self):
         values = {f"full/{number}": bytes(65_536 if number < 40 else 0) for number in range(1000)}

@@ -18,6 +18,8 @@ class World:
 
     def __init__(self, seed, has_late_resets):
         self.has_late_resets = has_late_resets
+        self.caught_up = False if seed % 2 else None
+        """Release 0.5.0 does not say that it has caught up."""
         self.random, self.view = random.Random(seed), _ViewState(1 << 20)
         self.logs, self.states = {tag: [] for tag in TAGS}, {tag: [{}] for tag in TAGS}
         self.shown, self.position, self.listing = dict.fromkeys(TAGS, 0), None, None
@@ -78,7 +80,7 @@ class World:
                 self.view.reset()
             case kind, position:
                 self.position = position
-                self.view.heartbeat(kind == "behind")
+                self.view.heartbeat(kind == "behind" or self.caught_up)
                 assert kind == "current" or not self.view.is_current
 
     def list(self):
@@ -110,9 +112,9 @@ def loaded(max_bytes):
     view.reset()
     view.page(view.listing, None)
     view.disconnected()
-    view.heartbeat(False)
+    view.heartbeat(None)
     assert not view.is_current, "the first heartbeat of release 0.4.0 proves nothing"
-    view.heartbeat(False)
+    view.heartbeat(None)
     return view
 
 
@@ -130,6 +132,13 @@ class ViewRuleTests(unittest.TestCase):
                         break
                     world.step([0, 0, 0, 3, 1, 8, 1])
                 self.assertEqual((world.view.published.entries, world.view.is_current), (world.stored(), True))
+
+    def test_a_fork_within_a_transaction_gives_the_child_all_of_it(self):
+        view = loaded(1000)
+        view.change(Change("put", "a", b"", "1.1.1"))
+        view.published.updates = {"b": Entry("b", b"", "1.1.2", None), "a": None}
+        child = view.forked()
+        self.assertEqual((list(child.published.entries), child.is_current), (["b"], False))
 
     def test_a_transaction_beyond_the_limit_is_not_applied_in_part(self):
         view = loaded(400)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 import weakref
 from collections.abc import AsyncIterator, Callable, Iterable
 from contextlib import AbstractAsyncContextManager
@@ -248,10 +249,25 @@ class AsyncClient(_BaseClient):
         return _async_session(self, self._locks, ttl)
 
     def view(
-        self, prefix: str | bytes = "", *, max_bytes: int = 64 << 20, timeout: float | timedelta | None = None
+        self,
+        prefix: str | bytes = "",
+        *,
+        max_bytes: int = 64 << 20,
+        timeout: float | timedelta | None = None,
+        rejection_timeout: float | timedelta = 900.0,
     ) -> AbstractAsyncContextManager[AsyncView]:
         """Keeps a local map of the keys that start with `prefix` in an `async with` block. See `Client.view`."""
-        return _async_view(self._limited_to(timeout), _utf8(prefix), max_bytes)
+        return _async_view(self._limited_to(timeout), _utf8(prefix), max_bytes, rejection_timeout)
+
+    def view_key(
+        self,
+        key: str | bytes,
+        *,
+        timeout: float | timedelta | None = None,
+        rejection_timeout: float | timedelta = 900.0,
+    ) -> AbstractAsyncContextManager[AsyncView]:
+        """Like `view`, for exactly one key, such as a lock without its waiters."""
+        return _async_view(self._limited_to(timeout), _key(key), sys.maxsize, rejection_timeout, is_key=True)
 
     # Hooks of the shared logic
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import socket
 import ssl
+import sys
 import threading
 import time
 from collections.abc import Callable
@@ -80,6 +81,13 @@ class _BlockingSignal:
         self._condition.notify_all()
 
 
+def _start(thread: threading.Thread) -> None:
+    # Before Python 3.12, `start` would wait forever.
+    if sys.is_finalizing():
+        raise RuntimeError("the interpreter is exiting")
+    thread.start()
+
+
 class _BlockingRuntime:
     """Implements `_Runtime` with sockets and daemon threads."""
 
@@ -93,12 +101,12 @@ class _BlockingRuntime:
         time.sleep(seconds)
 
     def spawn(self, work: _Work, name: str) -> None:
-        threading.Thread(target=lambda: _run(work()), name=name, daemon=True).start()
+        _start(threading.Thread(target=lambda: _run(work()), name=name, daemon=True))
 
     def call_later(self, seconds: float, callback: Callable[[], None]) -> threading.Timer:
         timer = threading.Timer(seconds, callback)
         timer.daemon = True
-        timer.start()
+        _start(timer)
         return timer
 
     def flag(self) -> _BlockingFlag:

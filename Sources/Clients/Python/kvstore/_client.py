@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterable, Iterator
 from contextlib import AbstractContextManager
 from datetime import timedelta
@@ -328,7 +329,12 @@ class Client(_BaseClient):
         return _session(self, ttl)
 
     def view(
-        self, prefix: str | bytes = "", *, max_bytes: int = 64 << 20, timeout: float | timedelta | None = None
+        self,
+        prefix: str | bytes = "",
+        *,
+        max_bytes: int = 64 << 20,
+        timeout: float | timedelta | None = None,
+        rejection_timeout: float | timedelta = 900.0,
     ) -> AbstractContextManager[View]:
         """Keeps a local map of the keys that start with `prefix` for the duration of a `with` block.
 
@@ -340,12 +346,24 @@ class Client(_BaseClient):
         Args:
             max_bytes: the limit for keys and values, plus 256 bytes per key. A view that would exceed it stops.
             timeout: the time limit for entering, and for each page of a listing.
+            rejection_timeout: the view stops if its token is rejected for this many seconds. A restore can cause
+                rejections for a while.
 
         Raises:
             Unavailable: on entry, if the view is not current in time.
-            Invalid, Refused, NotThisStore: on entry. Later, they stop the view; see `View.error`.
+            Invalid, Refused, NotThisStore: on entry. Later, the view keeps trying; see `View.last_error`.
         """
-        return _view(self._limited_to(timeout), _utf8(prefix), max_bytes)
+        return _view(self._limited_to(timeout), _utf8(prefix), max_bytes, rejection_timeout)
+
+    def view_key(
+        self,
+        key: str | bytes,
+        *,
+        timeout: float | timedelta | None = None,
+        rejection_timeout: float | timedelta = 900.0,
+    ) -> AbstractContextManager[View]:
+        """Like `view`, for exactly one key, such as a lock without its waiters."""
+        return _view(self._limited_to(timeout), _key(key), sys.maxsize, rejection_timeout, is_key=True)
 
     def _create_runtime(self) -> _BlockingRuntime:
         return _BlockingRuntime()

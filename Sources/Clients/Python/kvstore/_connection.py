@@ -7,10 +7,10 @@ import math
 import os
 import ssl
 import time
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
 
 from ._errors import _Garbled
-from ._http_parser import _Parser
+from ._http_parser import _Head, _Parser
 from ._protocol import _Answer, _Request
 from ._routing import _Address
 from ._runtime import _TLS, _Runtime, _Stream
@@ -38,6 +38,8 @@ class _Connection:
         self._stream, self._parser = stream, _Parser()
         self._pieces: Iterator[bytes] = iter(())
         self._has_response = False
+        self._head: tuple[_Request, Generator[bytes, None, _Head]] | None = None
+        """The request that has been sent, and the parser of its response, until the headers are complete."""
         self._silent_since: float | None = None
 
     @staticmethod
@@ -95,7 +97,23 @@ class _Connection:
             # Servers never apply a truncated request.
             self.has_sent = len(rest) <= _SEND_BYTES
             rest = rest[await self._stream.send(rest[:_SEND_BYTES], seconds) :]
-        parsing = self._parser.head()
+        self._head = (request, self._parser.head())
+        return await self._read_head(*self._head)
+
+    @property
+    def awaits_response(self) -> bool:
+        """Whether the caller gave up after a whole request was sent, and before the response began."""
+        return self._head is not None and not self._has_response
+
+    async def discard_response(self, seconds: float) -> None:
+        """Reads the response of an abandoned request, so that the connection can be reused. Raises as `ask` does."""
+        if self._head is not None:
+            self.deadline = time.monotonic() + seconds
+            answer = await self._read_head(*self._head)
+            await self.body(answer.request.limit)
+            self.end(answer)
+
+    async def _read_head(self, request: _Request, parsing: Generator[bytes, None, _Head]) -> _Answer:
         while True:
             try:
                 next(parsing)
@@ -103,7 +121,7 @@ class _Connection:
                 status, fields, is_persistent = done.value
                 break
             await self._receive()
-        self._pieces = self._parser.body(status, fields)
+        self._head, self._pieces = None, self._parser.body(status, fields)
         return _Answer(request, self.address, status, fields, is_persistent=is_persistent)
 
     async def body(self, limit: int) -> bytes:

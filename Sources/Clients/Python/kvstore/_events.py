@@ -22,9 +22,11 @@ class _Event:
     id: str | None
     data: bytes
 
-    def is_behind(self) -> bool:
+    def is_behind(self) -> bool | None:
+        """None if the server does not say. Release 0.4.0 never does, and 0.5.0 only while it is behind."""
         try:
-            return _object(json.loads(self.data)).get("behind") is True
+            behind = _object(json.loads(self.data)).get("behind")
+            return behind if isinstance(behind, bool) else None
         except (RecursionError, TypeError, ValueError) as error:
             raise _Garbled("a heartbeat is malformed") from error
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import weakref
+from collections.abc import Callable
 from typing import Protocol
 
 
@@ -12,6 +13,7 @@ class _Forkable(Protocol):
 
 
 _registered: weakref.WeakSet[_Forkable] = weakref.WeakSet()
+_deferred: list[Callable[[], None]] = []
 
 
 def register(instance: _Forkable) -> None:
@@ -19,9 +21,16 @@ def register(instance: _Forkable) -> None:
     _registered.add(instance)
 
 
+def after_repairs(action: Callable[[], None]) -> None:
+    """For an `_after_fork` that starts a thread, which must not use other objects before they are repaired."""
+    _deferred.append(action)
+
+
 def _repair() -> None:
     for instance in list(_registered):
         instance._after_fork()
+    while _deferred:
+        _deferred.pop()()
 
 
 if hasattr(os, "register_at_fork"):  # Windows has no fork.

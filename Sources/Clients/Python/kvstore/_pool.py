@@ -6,6 +6,7 @@ connecting is therefore not lost if the call gives up, and a burst of calls does
 
 from __future__ import annotations
 
+import contextlib
 import copy
 import functools
 import math
@@ -14,6 +15,7 @@ import time
 from collections import OrderedDict, defaultdict
 
 from ._connection import _Connection
+from ._errors import _Garbled
 from ._routing import _Address
 from ._runtime import _Flag, _run, _Runtime
 from ._trust import _Trust
@@ -22,6 +24,8 @@ _KEPT_CONNECTIONS = 16
 """The maximum number of idle connections per server."""
 _CONNECTORS = 8
 """The maximum number of connections that are being opened to one server."""
+_ABANDONED_REQUESTS, _ABANDONED_SECONDS = 8, 5.0
+"""How many requests to one server may finish after their callers have given up, and for how long."""
 
 
 class _Demand:
@@ -42,6 +46,7 @@ class _Server:
         """In arrival order. A thread or task has at most one entry, which it removes by its deadline."""
         self.connectors: set[_Demand] = set()
         """Each is identified by the demand that started it, but serves the whole queue."""
+        self.abandoned: set[_Connection] = set()
 
     def needs_connector(self) -> bool:
         return len(self.connectors) < min(len(self.waiting), _CONNECTORS)
@@ -161,6 +166,33 @@ class _Pool:
                 server.dismiss(error if isinstance(error, OSError) else ConnectionAbortedError(repr(error)))
             if not isinstance(error, OSError):
                 raise
+
+    def abandon(self, connection: _Connection) -> None:
+        """Like `give_back`, after a timeout or a cancellation. The request finishes in the background.
+
+        If a caller's deadline fits a request, but not a handshake as well, closing the connection would make every
+        later call fail on a new connection too.
+        """
+        with self._lock:
+            abandoned = self._connections[connection.address].abandoned
+            if is_kept := connection.awaits_response and len(abandoned) < _ABANDONED_REQUESTS:
+                abandoned.add(connection)
+        if is_kept:
+            with contextlib.suppress(RuntimeError):  # The client is closed, or no thread can start.
+                self.runtime.spawn(functools.partial(self._finish, connection, abandoned), "kvstore-abandoned")
+                return
+        with self._lock:
+            abandoned.discard(connection)
+        connection.close()
+
+    async def _finish(self, connection: _Connection, abandoned: set[_Connection]) -> None:
+        try:
+            with contextlib.suppress(OSError, _Garbled):  # The caller has already had its error.
+                await connection.discard_response(_ABANDONED_SECONDS)
+        finally:
+            with self._lock:
+                abandoned.discard(connection)
+            self.give_back(connection)
 
     def give_back(self, connection: _Connection) -> None:
         with self._lock:

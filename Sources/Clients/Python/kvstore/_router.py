@@ -138,8 +138,12 @@ class _Router:
         """Avoids the address if another server might not have this error."""
         is_local = isinstance(error, (NotApplied, Unavailable, OutcomeUnknown, NotThisStore))
         if is_local and error.code != "batch_answer_full":
-            with self._lock:
-                self._selector.failed(address, error, time.monotonic())
+            self.avoid(address, error)
+
+    def avoid(self, address: _Address, error: StoreError) -> None:
+        """Avoids the address, whatever the error."""
+        with self._lock:
+            self._selector.failed(address, error, time.monotonic())
 
     def _fields_for(self, cluster_id: str | None) -> dict[str, str]:
         return self._fields if cluster_id is None else self._fields | {"KV-Cluster-ID": cluster_id}
@@ -157,21 +161,23 @@ class _Router:
             connection = await self.pool.take(address, share)
         except OSError as error:
             raise Unavailable(f"cannot connect to {address}: {_reason(error)}") from error
+        release: Callable[[_Connection], None] = self.pool.give_back
         try:
             return await connection.ask(request, server.fields, share, deadline)
         except OSError as error:
+            release = self.pool.abandon if isinstance(error, TimeoutError) else release
             kind = OutcomeUnknown if request.is_write and connection.has_sent else Unavailable
             raise kind(f"no response from {address}: {_reason(error)}") from error
         except _Garbled as error:
             message = f"{address} did not return a kvstore response: {error}"
             raise NotThisStore(message, outcome=request.outcome) from error
         except asyncio.CancelledError:
+            release = self.pool.abandon
             if cancelled is not None and request.is_write and connection.has_sent:
-                cancelled.append(connection)
+                release = cancelled.append
             raise
         finally:
-            if not cancelled or connection not in cancelled:
-                self.pool.give_back(connection)
+            release(connection)
 
     # Probes
 

@@ -17,7 +17,9 @@ class Session(_Keeper):
     """Keys that a background thread renews. It is thread-safe. A forked child does not hold them."""
 
     def put(self, key: str | bytes, value: bytes) -> None:
-        """Durably writes a value of up to 64 KiB with the session's TTL, unconditionally, and keeps the key alive.
+        """Durably writes a value of up to 64 KiB with the session's TTL, replacing any value, and keeps the key alive.
+
+        On servers from release 0.6.0, an earlier put that was delayed cannot replace this one.
 
         Raises:
             NotApplied: the write was not applied before the client's timeout, or no node supports sessions.
@@ -35,6 +37,7 @@ class Session(_Keeper):
         """Durably deletes a key of this session, unless another writer has replaced it. Ignores other keys.
 
         Errors are those of `Client.delete`. The key leaves the session even after an error, and then expires.
+        If a put of the key has had an unknown outcome, it can still create the key for one TTL. That is logged.
         """
         _run(self._delete(key))
 

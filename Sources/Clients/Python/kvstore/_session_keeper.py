@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import logging
 import math
 from collections.abc import Mapping
@@ -31,7 +32,7 @@ class _Keeper:
         if not 1 <= self._ttl <= 86_400:
             raise Invalid("the ttl of a session must be between 1 second and 24 hours")
         self._router, self._runtime, self._timeout = client._router, client._router.runtime, client._timeout
-        self._state, self._changed = _SessionState(self._ttl), self._runtime.signal()
+        self._state, self._changed = _SessionState(self._ttl, self._timeout / 2), self._runtime.signal()
         self._renewal_error: StoreError | None = None
         self._is_inherited = False
         self._runtime.check()
@@ -70,20 +71,23 @@ class _Keeper:
         pending = {_key(key): _value(value) for key, value in values.items()}
         if any(len(value) > _MAX_VALUE_BYTES for value in pending.values()):
             raise Invalid("a session's value must be at most 64 KiB; use another key for more", code="value_too_large")
-        attempts = _Attempts(self._timeout)
+        attempts, conflicts = _Attempts(self._timeout), dict[str, str]()
         while pending:
             with self._changed.lock:
                 if not attempts.has_time(0):
-                    raise NotApplied(f"timed out with {len(pending)} keys unwritten; put them again", code="timeout")
-                if not (steps := self._state.puts(pending, _now())):
+                    cause = "another writer keeps changing them" if conflicts.keys() & pending else "put them again"
+                    raise NotApplied(f"timed out with {len(pending)} keys unwritten; {cause}", code="timeout")
+                if not (steps := self._state.puts(pending, _now(), conflicts)):
                     await self._wait(attempts.last_start - monotonic())
                     continue
             # One slow key delays the response, and the other keys must still be renewed in time.
-            errors = await self._exchange(steps, min(self._ttl / 2, attempts.deadline - monotonic()))
-            for step in steps:
-                if step.key not in errors:
-                    del pending[step.key]
-            await self._back_off(errors, (NotApplied,), attempts)
+            replies = await self._exchange(steps, min(self._ttl / 2, attempts.deadline - monotonic()))
+            for key, reply in replies.items():
+                if isinstance(reply, _Reply) and reply.kind == "conflict":
+                    conflicts[key] = reply.version
+                elif isinstance(reply, _Reply):
+                    del pending[key]
+            await self._back_off(_errors(replies), (NotApplied,), attempts)
 
     async def _delete(self, key: str | bytes) -> None:
         name = _key(key)
@@ -92,6 +96,7 @@ class _Keeper:
         finally:
             with self._changed.lock:
                 self._state.forget(name)
+            self._report_stray_puts([name])
 
     async def _delete_all(self, keys: list[str], seconds: float) -> None:
         attempts, may_have_deleted = _Attempts(seconds), False
@@ -105,8 +110,8 @@ class _Keeper:
                     if not (steps := self._state.deletes(keys, _now())):
                         await self._wait(attempts.last_start - monotonic())
                         continue
-                errors = await self._exchange(steps, min(seconds / 3, attempts.deadline - monotonic()))
-                may_have_deleted |= any(error.outcome == "unknown" for error in errors.values())
+                errors = _errors(await self._exchange(steps, min(seconds / 3, attempts.deadline - monotonic())))
+                may_have_deleted |= any(error.outcome == "unknown" for error in errors)
                 # The receipt makes it safe to repeat a delete.
                 await self._back_off(errors, (NotApplied, OutcomeUnknown), attempts)
         except StoreError as error:
@@ -119,6 +124,15 @@ class _Keeper:
             await self._delete_all(self._close(_now()), min(self._ttl, self._timeout))
         except StoreError as error:
             logging.getLogger("kvstore").warning("cannot delete a session's keys, so they will expire: %s", error)
+        self._report_stray_puts(None)
+
+    def _report_stray_puts(self, deleted: list[str] | None) -> None:
+        with self._changed.lock:
+            keys = self._state.take_stray(deleted)
+        if keys and not self._is_inherited:
+            others = f" and {len(keys) - 1} more" if keys[1:] else ""
+            message = "the session's key %r%s may still appear for one TTL, because a put had an unknown outcome"
+            logging.getLogger("kvstore").warning(message, keys[0], others)
 
     def _close(self, now: float) -> list[str]:
         with self._changed.lock:
@@ -137,15 +151,21 @@ class _Keeper:
                     if not (steps := self._state.renewals(_now())):
                         await self._wait(self._state.next_renewal(_now()) - _now())
                         continue
-                # A request to a hung node must leave time for two more.
-                errors = await self._exchange(steps, min(self._ttl / 4, self._timeout))
-                self._renewal_error = next(iter(errors.values()), self._renewal_error)
+                    if self._state.is_repeating(steps):
+                        self._renewal_error = self._renewal_error or OutcomeUnknown("a renewal has had no response")
+                try:
+                    self._runtime.spawn(functools.partial(self._send_renewals, steps), "kvstore-renewal")
+                except RuntimeError:  # No thread can start.
+                    await self._send_renewals(steps)
         finally:
             # If the client was closed first, the keys that are still held are lost.
             self._close(math.inf)
 
-    async def _exchange(self, steps: list[_Step], seconds: float) -> dict[str, StoreError]:
-        """Returns the errors by key."""
+    async def _send_renewals(self, steps: list[_Step]) -> None:
+        errors = _errors(await self._exchange(steps, self._state.renewal_seconds))
+        self._renewal_error = next(iter(errors), self._renewal_error)
+
+    async def _exchange(self, steps: list[_Step], seconds: float) -> dict[str, _Reply | StoreError]:
         replies: list[_Reply | StoreError] = [OutcomeUnknown("the request was interrupted")] * len(steps)
         try:
             replies = await _send(self._router, self._ttl, steps, seconds)
@@ -154,14 +174,18 @@ class _Keeper:
                 for step, reply in zip(steps, replies, strict=True):
                     self._state.finish(step, reply, _now())
                 self._changed.notify_all()
-        return {step.key: reply for step, reply in zip(steps, replies, strict=True) if isinstance(reply, StoreError)}
+        return {step.key: reply for step, reply in zip(steps, replies, strict=True)}
 
-    async def _back_off(self, errors: dict[str, StoreError], retried: tuple[type, ...], attempts: _Attempts) -> None:
+    async def _back_off(self, errors: list[StoreError], retried: tuple[type, ...], attempts: _Attempts) -> None:
         """Raises the most serious error, unless all of them may be retried in time."""
         if errors:
-            worst = max(errors.values(), key=lambda error: (not isinstance(error, retried), error.outcome == "unknown"))
+            worst = max(errors, key=lambda error: (not isinstance(error, retried), error.outcome == "unknown"))
             if not (isinstance(worst, retried) and await attempts.pause(self._runtime) and attempts.has_time(0)):
                 raise worst
 
     async def _wait(self, seconds: float) -> None:
         await self._changed.wait(min(seconds, _LONGEST_WAIT))
+
+
+def _errors(replies: dict[str, _Reply | StoreError]) -> list[StoreError]:
+    return [reply for reply in replies.values() if isinstance(reply, StoreError)]

@@ -4,29 +4,41 @@ from __future__ import annotations
 
 import base64
 import json
+from time import monotonic
 from typing import Any
 
 from ._errors import NotApplied, StoreError, Unavailable
 from ._protocol import _Answer, _problem, _Request
 from ._router import _Router
 from ._routing import _Attempts
-from ._session_state import _Reply, _Step
-from ._validation import _documents, _text
+from ._session_state import _ABSENT, _Reply, _Step
+from ._validation import _documents, _text, _version
 
 _OLD_NODE_ATTEMPTS = 8
 """How often a request looks for an upgraded node without a pause. Each attempt selects a random node."""
 
 
 class _SingleAttempt(_Attempts):
+    """The server gets `seconds`, and its response may take `extra_seconds` longer."""
+
+    def __init__(self, seconds: float, extra_seconds: float) -> None:
+        super().__init__(seconds + extra_seconds)
+        self._server_seconds = seconds
+
     def share(self, is_write: bool, leaves_time: bool) -> float:
         """The session has already set time aside for other servers."""
-        return self.deadline
+        return min(self.deadline, monotonic() + self._server_seconds)
 
 
 async def _send(router: _Router, ttl: float, steps: list[_Step], seconds: float) -> list[_Reply | StoreError]:
-    """Returns a result for each step within `seconds`. No step is applied twice."""
-    body = json.dumps({"ttl": ttl, "operations": [_operation(step) for step in steps]}, ensure_ascii=False).encode()
-    request = _Request("POST", "/session", fields={"Content-Type": "application/json"}, body=body, is_write=True)
+    """Returns a result for each step. No step is applied twice.
+
+    The server gets `seconds`, so that an unavailable partition does not hold back the other keys' results. A renewal's
+    response is awaited for longer, because it is still useful and holds up nothing.
+    """
+    is_renewal = all(step.operation == "renew" for step in steps)
+    attempts = _SingleAttempt(seconds, min(ttl, 8 * seconds) if is_renewal else 0)
+    has_conditions = any(step.operation == "put" for step in steps)
 
     def parse(answer: _Answer) -> list[_Reply | StoreError]:
         results = _documents(answer.document(), "results")
@@ -35,32 +47,43 @@ async def _send(router: _Router, ttl: float, steps: list[_Step], seconds: float)
             router.report(answer.address, errors[0])
         return replies
 
-    attempts = _SingleAttempt(seconds)
     for _ in range(_OLD_NODE_ATTEMPTS):
         try:
-            return await router.attempt(request, parse, attempts)
+            return await router.attempt(_request(ttl, steps, has_conditions), parse, attempts)
         except Unavailable as error:
             return [NotApplied(str(error), code=error.code)] * len(steps)
         except StoreError as error:
-            if error.code != "unknown_path":
+            if error.code == "malformed_json" and has_conditions:
+                has_conditions = False  # Release 0.5.0 rejects the whole request if a put has a condition.
+            elif error.code != "unknown_path":
                 return [error] * len(steps)
         if not attempts.has_time(0):
             break
     return [NotApplied("sessions need release 0.5.0 or later; upgrade the nodes", code="unknown_path")] * len(steps)
 
 
-def _operation(step: _Step) -> dict[str, str]:
+def _request(ttl: float, steps: list[_Step], has_conditions: bool) -> _Request:
+    operations = [_operation(step, has_conditions) for step in steps]
+    body = json.dumps({"ttl": ttl, "operations": operations}, ensure_ascii=False).encode()
+    return _Request("POST", "/session", fields={"Content-Type": "application/json"}, body=body, is_write=True)
+
+
+def _operation(step: _Step, has_conditions: bool) -> dict[str, str]:
     if step.operation == "put":
-        return {"op": "put", "key": step.key, "value": base64.b64encode(step.value).decode(), "encoding": "base64"}
+        put = {"op": "put", "key": step.key, "value": base64.b64encode(step.value).decode(), "encoding": "base64"}
+        return put | ({"if_version": step.if_version} if has_conditions else {})
     return {"op": step.operation, "key": step.key, "receipt": step.receipt}
 
 
 def _reply(step: _Step, result: dict[str, Any]) -> _Reply | StoreError:
     if (result["op"], result["key"]) != (step.operation, step.key):
         raise ValueError("the result belongs to a different operation")
+    version = _version(result) if "version" in result else _ABSENT
     match step.operation, result["status"]:
         case "put" | "renew", 200:
-            return _Reply("done", _text(result, "receipt"))
+            return _Reply("done", _text(result, "receipt"), version)
+        case "put", 412:
+            return _Reply("conflict", version=version)
         case "delete", 204:
             return _Reply("done")
         case "renew" | "delete", 404:

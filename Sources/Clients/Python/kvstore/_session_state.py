@@ -11,6 +11,7 @@ from ._errors import Invalid, StoreError
 
 LossReason = Literal["gone", "replaced", "unconfirmed"]
 
+_ABSENT = "absent"
 _MAX_KEYS = 1_000
 _PUT_BYTES = 1 << 20
 """The keys and values in one request. Even in JSON, they fit the 3 MiB that nodes accept by default."""
@@ -24,13 +25,16 @@ class _Step(NamedTuple):
     sent_at: float
     receipt: str = ""
     value: bytes = b""
+    if_version: str = _ABSENT
+    """A put applies only to this version, so a delayed put cannot replace a later one."""
 
 
 class _Reply(NamedTuple):
     """The server's definite result of a step."""
 
-    kind: Literal["done", "gone", "replaced", "outdated"]
+    kind: Literal["done", "gone", "replaced", "outdated", "conflict"]
     receipt: str = ""
+    version: str = _ABSENT
 
 
 @dataclass(slots=True)
@@ -38,17 +42,27 @@ class _Written:
     receipt: str
     sent_at: float
     """When the last confirmed write was sent. Its TTL began no earlier."""
+    version: str
     is_renewed: bool = True
     retry_at: float | None = None
-    is_in_doubt: bool = False
-    """Whether a renewal with this receipt has an unknown outcome."""
+    open_renewals: int = 0
+    """How many renewals with this receipt may have been applied."""
+    open_since: float = 0.0
+    """When the first of them was sent."""
 
 
 class _SessionState:
-    """Has no clock and does no I/O. Not thread-safe. Every step that it returns must be passed to `finish`."""
+    """Has no clock and does no I/O. Not thread-safe. Every step that it returns must be passed to `finish`.
 
-    def __init__(self, ttl: float) -> None:
+    A key's put or delete holds up its other steps. A renewal does not, and can still succeed while it is repeated.
+    """
+
+    def __init__(self, ttl: float, longest_renewal: float = 5.0) -> None:
         self.ttl, self.is_closed = ttl, False
+        self.renewal_seconds = min(ttl / 4, longest_renewal)
+        """How long a renewal may take before it is repeated. A request to a hung node leaves time for two more."""
+        self._stray: set[str] = set()
+        """Keys with a put that had an unknown outcome. Such a put can arrive after a delete."""
         self._written: dict[str, _Written] = {}
         """Includes unconfirmed keys, which may still exist and can then be deleted."""
         self._lost: dict[str, LossReason] = {}
@@ -75,11 +89,18 @@ class _SessionState:
         if any(idle[key].retry_at is None for key in keys):
             # Failed keys go last, so that they cannot use up the time of the request.
             keys = sorted(idle, key=lambda key: idle[key].retry_at is not None)
-        self._in_flight.update(keys)
+        for written in (idle[key] for key in keys):
+            written.open_since = written.open_since if written.open_renewals else now
+            written.open_renewals += 1
+            written.retry_at = now + self.renewal_seconds
         return [_Step("renew", key, now, idle[key].receipt) for key in keys]
 
-    def puts(self, values: Mapping[str, bytes], now: float) -> list[_Step]:
-        """The puts that can be sent now, in one request."""
+    def is_repeating(self, renewals: list[_Step]) -> bool:
+        """Whether an earlier renewal of one of these keys is still open."""
+        return any(self._written[step.key].open_renewals > 1 for step in renewals)
+
+    def puts(self, values: Mapping[str, bytes], now: float, conflicts: Mapping[str, str] | None = None) -> list[_Step]:
+        """The puts that can be sent now, in one request. `conflicts` has the versions that earlier attempts found."""
         if self.is_closed:
             raise Invalid("the session has ended; open a new one", code="session_closed")
         if len(self._in_flight.union(self._written, self._lost, values)) > _MAX_KEYS:
@@ -87,7 +108,8 @@ class _SessionState:
         steps, size = [], 0
         for key, value in values.items():
             if key not in self._in_flight and size < _PUT_BYTES:
-                steps.append(_Step("put", key, now, value=value))
+                known = self._written[key].version if key in self._written else _ABSENT
+                steps.append(_Step("put", key, now, value=value, if_version=(conflicts or {}).get(key, known)))
                 size += len(key.encode()) + len(value)
                 self._in_flight.add(key)
         return steps
@@ -113,6 +135,12 @@ class _SessionState:
         if key in self._written and not self._written[key].is_renewed:
             del self._written[key]
 
+    def take_stray(self, keys: Iterable[str] | None) -> list[str]:
+        """Returns and forgets those of `keys`, or of all keys, that a delayed put could create again."""
+        found = self._stray.intersection(self._stray if keys is None else keys)
+        self._stray -= found
+        return sorted(found)
+
     def close(self, now: float) -> list[str]:
         """Stops all renewals and puts. Returns the keys to delete."""
         self.is_closed = True
@@ -121,24 +149,41 @@ class _SessionState:
         return sorted(self._in_flight.union(self._written))
 
     def finish(self, step: _Step, reply: _Reply | StoreError, now: float) -> None:
-        self._in_flight.remove(step.key)
+        if step.operation != "renew":
+            self._in_flight.remove(step.key)
         if step.operation == "put":
-            if isinstance(reply, _Reply):
-                self._written[step.key] = _Written(reply.receipt, step.sent_at, is_renewed=not self.is_closed)
-                self._lost.pop(step.key, None)
-            return
-        if (written := self._written.get(step.key)) is None:
-            return
-        # A late confirmation must not hide a loss, whether or not the program has polled.
-        self._expire(step.key, now)
+            self._finish_put(step, reply)
+        elif (written := self._written.get(step.key)) is not None:
+            # A late confirmation must not hide a loss, whether or not the program has polled.
+            self._expire(step.key, now)
+            if step.operation == "renew" and isinstance(reply, _Reply) and reply.kind == "done":
+                written.sent_at = max(written.sent_at, step.sent_at)
+            # If the receipt has changed, the reply describes a record that the session itself has replaced since.
+            if step.receipt == written.receipt:
+                self._finish_with_receipt(step, reply, written, now)
+
+    def _finish_put(self, step: _Step, reply: _Reply | StoreError) -> None:
         if isinstance(reply, StoreError):
-            written.is_in_doubt |= step.operation == "renew" and reply.outcome == "unknown"
-            written.retry_at = now + min(self.ttl / 30, 1.0)
-        elif reply.kind == "outdated" and written.is_in_doubt:
-            written.receipt, written.is_in_doubt, written.retry_at = reply.receipt, False, now
+            if reply.outcome == "unknown" and len(self._stray) < _MAX_KEYS:
+                self._stray.add(step.key)
+        elif reply.kind == "done":
+            self._written[step.key] = _Written(reply.receipt, step.sent_at, reply.version, not self.is_closed)
+            self._lost.pop(step.key, None)
+
+    def _finish_with_receipt(self, step: _Step, reply: _Reply | StoreError, written: _Written, now: float) -> None:
+        if step.operation == "renew" and not (isinstance(reply, StoreError) and reply.outcome == "unknown"):
+            written.open_renewals = max(0, written.open_renewals - 1)
+        if isinstance(reply, StoreError):
+            written.retry_at = min(self._due(written), now + min(self.ttl / 30, 1.0))
         elif reply.kind == "done" and step.operation == "renew":
-            written.is_in_doubt &= reply.receipt == written.receipt
-            written.receipt, written.sent_at, written.retry_at = reply.receipt, step.sent_at, None
+            written.open_renewals = written.open_renewals if reply.receipt == written.receipt else 0
+            written.receipt, written.version, written.retry_at = reply.receipt, reply.version, None
+        elif step.key in self._in_flight:
+            pass  # The renewal may have found the effect of the session's own put or delete.
+        elif reply.kind == "outdated" and written.open_renewals:
+            # This confirms one of the open renewals, even if each takes longer than its timeout.
+            written.sent_at = max(written.sent_at, written.open_since)
+            written.receipt, written.open_renewals, written.retry_at = reply.receipt, 0, now
         else:
             del self._written[step.key]
             if written.is_renewed:

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import contextlib
 import math
-from collections.abc import AsyncIterator, ItemsView, Iterator, Mapping, ValuesView
+import sys
+import threading
+from collections.abc import AsyncIterator, ItemsView, Iterator, KeysView, Mapping, ValuesView
 from datetime import timedelta
 
 from ._base_client import _BaseClient
@@ -13,12 +15,43 @@ from ._runtime import _run
 from ._types import Entry
 from ._validation import _seconds
 from ._view_follower import _Follower
+from ._view_state import _ViewState
+
+
+class _Keys(KeysView[str]):
+    """Makes `dict(view)` and `{**view}` copy one state.
+
+    They iterate over `keys()`, and then look up each key, all within one instruction of the caller. The lookups of that
+    instruction therefore use the same snapshot as the iteration. Any other lookup gets the current state.
+    """
+
+    def __init__(self, view: _BaseView) -> None:
+        super().__init__(view)
+        self._view = view
+
+    def __iter__(self) -> Iterator[str]:
+        entries = self._view.snapshot()
+        self._view._copying.pinned = (_callers_instruction(), entries)
+        return iter(entries)
+
+
+def _callers_instruction() -> tuple[int, int, int] | None:
+    frame = sys._getframe(1).f_back
+    return None if frame is None else (id(frame), id(frame.f_code), frame.f_lasti)
+
+
+class _Copying(threading.local):
+    pinned: tuple[object, dict[str, Entry]] | None = None
 
 
 class _BaseView(Mapping[str, Entry]):
     def __init__(self, follower: _Follower) -> None:
         """Not for applications; use the client's `view`."""
-        self._follower, self._state = follower, follower.state
+        self._follower, self._copying = follower, _Copying()
+
+    @property
+    def _state(self) -> _ViewState:
+        return self._follower.state
 
     @property
     def is_current(self) -> bool:
@@ -38,10 +71,19 @@ class _BaseView(Mapping[str, Entry]):
         """Why the view has stopped permanently, or None. An outage does not stop it."""
         return self._follower.error
 
+    @property
+    def last_error(self) -> StoreError | None:
+        """The latest error since the view was last current, or None. It does not mean that the view has stopped."""
+        return self._follower.health.last_error
+
     def snapshot(self) -> dict[str, Entry]:
         """A copy of the entries, in no particular order. Separate lookups could straddle a transaction."""
         with self._follower.changed.lock:
             return dict(self._state.published.entries)
+
+    def keys(self) -> KeysView[str]:
+        """The current keys. Each iteration uses a `snapshot`."""
+        return _Keys(self)
 
     def items(self) -> ItemsView[str, Entry]:
         """The items of a `snapshot`."""
@@ -55,6 +97,10 @@ class _BaseView(Mapping[str, Entry]):
         return iter(self.snapshot())
 
     def __getitem__(self, key: str) -> Entry:
+        if (pinned := self._copying.pinned) is not None:
+            if pinned[0] == _callers_instruction():
+                return pinned[1][key]
+            self._copying.pinned = None
         with self._follower.changed.lock:
             return self._state.published.entries[key]
 
@@ -70,7 +116,9 @@ class View(_BaseView):
     """A thread-safe, read-only map from full keys to entries, which a background thread updates.
 
     Reading it sends no request and never fails. A session's renewals are silent, so the `version` and `expires_at` of
-    its keys are out of date. In a forked child, the view is closed.
+    its keys are out of date. A forked child loads the view again, and has its parent's last state until then.
+
+    It logs a warning to the logger `kvstore` when it has not been current for 2 s, and when it recovers.
     """
 
     def wait_changed(self, after: int, timeout: float | timedelta | None = None) -> int:
@@ -78,13 +126,16 @@ class View(_BaseView):
 
         Raises:
             Invalid: the view is closed (code `view_closed`) or has exceeded its size limit (`view_too_large`).
-            Refused, NotThisStore
+            Refused: its token has been rejected for `rejection_timeout`.
         """
         return _run(self._wait_changed(after, timeout))
 
 
 class AsyncView(_BaseView):
-    """A read-only map from full keys to entries, which a background task updates. See `View`."""
+    """A read-only map from full keys to entries, which a background task updates. See `View`.
+
+    In a forked child, the view is closed.
+    """
 
     async def wait_changed(self, after: int, timeout: float | timedelta | None = None) -> int:
         """Waits until `revision` exceeds `after`, and returns it. See `View.wait_changed`."""
@@ -92,8 +143,10 @@ class AsyncView(_BaseView):
 
 
 @contextlib.contextmanager
-def _view(client: _BaseClient, prefix: str, max_bytes: int) -> Iterator[View]:
-    follower = _Follower(client, prefix, max_bytes)
+def _view(
+    client: _BaseClient, prefix: str, max_bytes: int, rejection_timeout: float | timedelta, is_key: bool = False
+) -> Iterator[View]:
+    follower = _Follower(client, prefix, max_bytes, rejection_timeout, is_key)
     try:
         _run(follower.open())
         yield View(follower)
@@ -102,8 +155,10 @@ def _view(client: _BaseClient, prefix: str, max_bytes: int) -> Iterator[View]:
 
 
 @contextlib.asynccontextmanager
-async def _async_view(client: _BaseClient, prefix: str, max_bytes: int) -> AsyncIterator[AsyncView]:
-    follower = _Follower(client, prefix, max_bytes)
+async def _async_view(
+    client: _BaseClient, prefix: str, max_bytes: int, rejection_timeout: float | timedelta, is_key: bool = False
+) -> AsyncIterator[AsyncView]:
+    follower = _Follower(client, prefix, max_bytes, rejection_timeout, is_key)
     try:
         await follower.open()
         yield AsyncView(follower)

@@ -3,16 +3,24 @@
 from __future__ import annotations
 
 import copy
+import logging
 import math
+from collections.abc import Awaitable, Callable
+from datetime import timedelta
 from time import monotonic
 
+from . import _fork
 from ._base_client import _BaseClient
-from ._errors import Invalid, StoreError, Unavailable
+from ._blocking_runtime import _BlockingRuntime
+from ._errors import Invalid, NotThisStore, StoreError, Unavailable, _reason
 from ._events import _Event
+from ._keys import _get
 from ._listing import _list_entries
-from ._routing import _Attempts
+from ._routing import _Address, _Attempts
 from ._runtime import _Work
-from ._types import Change, Reset
+from ._types import Change, Entry, Reset
+from ._validation import _seconds
+from ._view_health import _ViewHealth
 from ._view_state import _ViewState
 from ._watcher import _Watcher
 
@@ -20,30 +28,33 @@ _SILENCE_SECONDS = 5.0
 """Shorter than that of a watch, because a view on a hung node claims to be current for this long."""
 
 
-def _view_closed() -> Invalid:
-    return Invalid("the view is closed, or belongs to the parent process; open a new one", code="view_closed")
+def _view_closed(reason: str = "is closed") -> Invalid:
+    return Invalid(f"the view {reason}; open a new one", code="view_closed")
 
 
 class _Follower(_Watcher):
     """The watch continues during a listing. Otherwise a large, busy prefix would fall behind and reset forever."""
 
-    def __init__(self, client: _BaseClient, prefix: str, max_bytes: int) -> None:
+    def __init__(
+        self, client: _BaseClient, prefix: str, max_bytes: int, rejection_timeout: float | timedelta, is_key: bool
+    ) -> None:
         if not isinstance(max_bytes, int) or max_bytes <= 0:
             raise Invalid("max_bytes must be a positive integer")
-        super().__init__(client, prefix, None, values=True, is_key=False)
+        super().__init__(client, prefix, None, values=True, is_key=is_key)
         self._runtime, self._prefix, self._silence = client._router.runtime, prefix, _SILENCE_SECONDS
         self._fields = {"Accept": "text/event-stream;progress=true"}
         self.state, self.changed = _ViewState(max_bytes), self._runtime.signal()
+        self.health = _ViewHealth(_seconds(rejection_timeout, "rejection_timeout"))
         self.error: StoreError | None = None
-        self._delay = "the watch has not caught up"
-        self._is_listing = False
-        self._runtime.repair_after_fork(self)
+        self._is_key, self._is_listing, self._is_interrupted = is_key, False, False
+        _fork.register(self)
 
     async def open(self) -> None:
         self._runtime.check()
-        self._runtime.spawn(lambda: self._supervise(self._stream), "kvstore-view")
+        self._spawn_stream()
         if await self.wait(0, self._client._timeout) == 0:
-            raise Unavailable(f"cannot load the view in time: {self._delay}; check the cluster or raise the timeout")
+            delay = self.health.last_error or "the watch has not caught up"
+            raise Unavailable(f"cannot load the view in time: {delay}; check the cluster or raise the timeout")
 
     async def wait(self, after: int, seconds: float) -> int:
         deadline = monotonic() + seconds
@@ -65,31 +76,75 @@ class _Follower(_Watcher):
             self._interrupt()
 
     def _after_fork(self) -> None:
+        if not isinstance(self._runtime, _BlockingRuntime):
+            # The child shares the event loop's selector with its parent, so it must not touch the connection.
+            self.error = self.error or _view_closed("belongs to the parent process")
+            self.state, self._connection = self.state.forked(), None
+            return
         self._ending, self.changed = self._runtime.flag(), self._runtime.signal()
-        # Closed first, because interrupting the inherited socket would break the parent's stream.
+        self.state, self._is_listing, self._position, self._reached = self.state.forked(), False, None, None
+        # Closed, because interrupting the inherited socket would break the parent's stream.
         self._disconnect()
-        self._stop()
+        if self.error is None:
+            _fork.after_repairs(self._spawn_stream)
 
     async def _supervise(self, work: _Work) -> None:
         try:
             await work()
-        except StoreError as error:
-            self._stop(error)
         except BaseException:
             self._stop()
             raise
 
+    def _note_failure(self, error: Exception) -> None:
+        if self._is_interrupted and isinstance(error, OSError):
+            self._is_interrupted = False
+            return
+        error = error if isinstance(error, StoreError) else Unavailable(f"the watch failed: {_reason(error)}")
+        with self.changed.lock:
+            # A copy has no traceback, which would keep the frames alive.
+            is_final = self.error is None and self.health.is_final(copy.copy(error), monotonic())
+        if is_final:
+            if self.health.is_loaded:
+                self._log(f"has ended: {error!r}")
+            self._stop(error)
+        self._log_health()
+
+    def _log_health(self) -> None:
+        with self.changed.lock:
+            news = self.health.news(self.state.is_current, monotonic()) if self.error is None else None
+        if news is not None:
+            self._log(news)
+
+    def _log(self, news: str) -> None:
+        logging.getLogger("kvstore").warning("the view of %r %s", self._prefix, news)
+
     # The watch
 
-    async def _stream(self) -> None:
+    def _spawn_stream(self) -> None:
         try:
-            while await self._read() is not None:
-                pass  # `_take` has applied it.
+            self._runtime.spawn(lambda: self._supervise(self._stream), "kvstore-view")
+        except RuntimeError:
+            self._stop()
+            raise
+
+    async def _stream(self) -> None:
+        attempts = _Attempts(self._client._timeout)
+        try:
+            while not self._ending.is_set():
+                try:
+                    await self._read()  # `_take` applies the result.
+                    attempts.succeeded()
+                except StoreError as error:
+                    self._note_failure(error)
+                    await attempts.pause(self._runtime, self._ending)
         finally:
             self._disconnect()
 
     async def _read(self, deadline: float = math.inf) -> Change | Reset | None:
         return await self._next(deadline)
+
+    def _report(self, address: _Address, error: StoreError) -> None:
+        self._client._router.avoid(address, error)
 
     def _take(self, event: _Event) -> Change | Reset | None:
         news = super()._take(event)
@@ -110,10 +165,13 @@ class _Follower(_Watcher):
             if self.state.listing is not None and not self._is_listing:
                 self._is_listing = True
                 self._runtime.spawn(lambda: self._supervise(self._list), "kvstore-view-listing")
+        if not isinstance(news, Change):
+            self._log_health()
         return news
 
     def _interrupt(self) -> None:
         if self._connection is not None:
+            self._is_interrupted = True
             self._connection.interrupt()
 
     def _disconnect(self) -> None:
@@ -132,14 +190,30 @@ class _Follower(_Watcher):
                     self._is_listing = False
                     return
                 if listing is not self.state.listing:
-                    listing, pages = self.state.listing, _list_entries(self._client, {"prefix": self._prefix}, None)
+                    listing, next_page = self.state.listing, self._pages()
             try:
-                page = await pages.next_page()
-            except Unavailable as error:
-                self._delay = str(error)
+                page = await next_page()
+                with self.changed.lock:
+                    self.state.page(listing, page)
+                    if self.state.needs_reconnect:
+                        self._interrupt()
+            except StoreError as error:
+                self._note_failure(error)
+                if isinstance(error, NotThisStore):
+                    listing = None  # The cursor may be unusable.
                 await attempts.pause(self._runtime, self._ending)
-                continue
-            with self.changed.lock:
-                self.state.page(listing, page)
-                if self.state.needs_reconnect:
-                    self._interrupt()
+
+    def _pages(self) -> Callable[[], Awaitable[list[Entry] | None]]:
+        """A function that returns the next page, and None after the last."""
+        if not self._is_key:
+            return _list_entries(self._client, {"prefix": self._prefix}, None).next_page
+        is_read = False
+
+        async def read() -> list[Entry] | None:
+            nonlocal is_read
+            if is_read:
+                return None
+            entry, is_read = await _get(self._client, self._prefix), True
+            return [entry] if entry else []
+
+        return read

@@ -34,6 +34,16 @@ class _Contents:
         """Deletions during the listing, whose pages may still have these keys."""
         self.disputed: set[str] = set()
         """The keys whose last event looked like a repeat, but is not reflected in the entries."""
+        self.updates: dict[str, Entry | None] = {}
+        """The updates that are being applied, so that a forked child can finish them."""
+
+    def apply_updates(self) -> None:
+        for key, entry in self.updates.items():
+            if entry is None:
+                self.entries.pop(key, None)
+            else:
+                self.entries[key] = entry
+        self.updates = {}
 
     def reflects(self, change: Change, is_listing: bool) -> bool:
         known = self.entries.get(change.key) or self.deleted.get(change.key)
@@ -56,6 +66,13 @@ class _ViewState:
         self._streamed: dict[int, tuple[int, int, int]] = {}
         """The last version in each of the 16,384 slots. A slot's changes arrive in version order, so this detects
         repeats without remembering deleted keys."""
+
+    def forked(self) -> _ViewState:
+        """The state for a child process, which loads the keys again. The fork may have interrupted any method."""
+        self.published.apply_updates()
+        state = _ViewState(self._max_bytes)
+        state.published, state.revision = self.published, self.revision + 1
+        return state
 
     def disconnected(self) -> None:
         """The next connection repeats an unfinished transaction from its start."""
@@ -89,12 +106,14 @@ class _ViewState:
         if change.last:
             self._commit()
 
-    def heartbeat(self, is_behind: bool) -> None:
+    def heartbeat(self, is_behind: bool | None) -> None:
+        """`is_behind` is None if the server does not say."""
         self._commit()
+        # Release 0.4.0 never reports that it is behind, and sends its first heartbeat before all leaders have replied.
+        self._has_heartbeat |= is_behind is not None
         if self._draft.disputed and not is_behind and (self._has_heartbeat or self.published is self._draft):
             # The previous stream skipped changes, and broke before it could send its reset.
             self._start_draft()
-        # Release 0.4.0 never reports that it is behind, and sends its first heartbeat before all leaders have replied.
         if self._has_heartbeat and not is_behind and self.listing is None and not self.needs_reconnect:
             self.published = self._draft
         self._has_heartbeat = True
@@ -133,11 +152,8 @@ class _ViewState:
         draft.size = size
         if draft is self.published and any(entry or key in draft.entries for key, entry in updates.items()):
             self.revision += 1
-        for key, entry in updates.items():
-            if entry is None:
-                draft.entries.pop(key, None)
-            else:
-                draft.entries[key] = entry
+        draft.updates = updates
+        draft.apply_updates()
 
     def _check(self, size: int) -> None:
         if size > self._max_bytes:

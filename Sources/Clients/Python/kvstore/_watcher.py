@@ -14,7 +14,7 @@ from ._connection import _Connection
 from ._errors import Invalid, NotThisStore, StoreError, Unavailable, _Garbled, _reason
 from ._events import _KINDS, _Event, _EventParser
 from ._protocol import _Request
-from ._routing import _Attempts
+from ._routing import _Address, _Attempts
 from ._types import Change, Reset
 from ._validation import _TOKEN, _seconds
 
@@ -70,6 +70,13 @@ class _Watcher(ABC):
     async def _read(self, deadline: float = math.inf) -> Change | Reset | None:
         """Runs `_next` as the only reader."""
 
+    def _note_failure(self, error: Exception) -> None:  # noqa: B027
+        """Called for each error after which the watch reconnects."""
+
+    def _report(self, address: _Address, error: StoreError) -> None:
+        """Called if a server rejects the watch."""
+        self._client._router.report(address, error)
+
     async def _start(self) -> None:
         """Waits for the first Reset, so that the caller's next write is delivered. Only iteration raises errors."""
         if self._position is None:
@@ -116,6 +123,7 @@ class _Watcher(ABC):
         """Returns when a server has accepted the watch, or the watch has ended. Backs off after a `failure`."""
         while self._parser is None and not self._ending.is_set():
             if failure is not None:
+                self._note_failure(failure)
                 has_time = await attempts.pause(self._client._router.runtime, self._ending)
                 if self._ending.is_set():
                     return
@@ -172,16 +180,15 @@ class _Watcher(ABC):
             raise
         if answer.status != 200:
             answer.body = await connection.body(request.limit)
-            try:
-                answer.read(lambda answer: answer.expect(200))
-            except StoreError as error:
-                router.report(server.address, error)
-                if error.code != "bad_event_id" or self._position is None:
-                    raise
-                # Nobody knows this position any more; without one, a Reset comes first.
-                self._position = self._reached = None
-                raise Unavailable("the watch position is no longer valid") from error
-        answer.read(lambda answer: answer.expect(200, "text/event-stream"))
+        try:
+            answer.read(lambda answer: answer.expect(200, "text/event-stream"))
+        except StoreError as error:
+            if error.code != "bad_event_id" or self._position is None:
+                self._report(server.address, error)
+                raise
+            # Nobody knows this position any more; without one, a Reset comes first.
+            self._position = self._reached = None
+            raise Unavailable("the watch position is no longer valid") from error
         connection.deadline, connection.patience = math.inf, self._silence
         self._parser = _EventParser()
         self._has_begun = True
