@@ -13,7 +13,9 @@ final class Clients: @unchecked Sendable {
     private let hosts: [NodeHost]
     private let time: Timeline
     private var workload: Workload
-    private var calls: [Call] = []
+    private(set) var calls: [Call] = []
+    /// The IDs of the renewals that write the value that the key already has.
+    private(set) var silentRenewals: Set<UInt64> = []
     private var pending: [UInt64: NodeProcess] = [:]
     private var lastID: UInt64 = 0
     private var watchPositions: [PartitionID: Version] = [:]
@@ -84,7 +86,9 @@ final class Clients: @unchecked Sendable {
         for violation in verdict.violations { time.fail(violation.property, violation.text) }
         if verdict.undecided > 0 { time.fail(.linearizability, "the search for a linear order was abandoned") }
         for call in calls.flatMap(\.parts) {
-            guard case .rejected = call.outcome, case .put(_, let value, _, _) = call.operation else { continue }
+            guard case .rejected = call.outcome, case .put(_, let value, _, _) = call.operation,
+                !silentRenewals.contains(call.id)
+            else { continue }
             if stored.contains(value) { time.fail(.outcomes, "#\(call.id) was refused, but its value was stored") }
         }
     }
@@ -94,7 +98,8 @@ final class Clients: @unchecked Sendable {
         guard case .put(let key, _, _, _) = put.operation else { return false }
         return calls.contains { call in
             switch call.operation {
-            case .increment(key, _, _), .put(key, _, _, .present): call.isOpen || call.returned ?? .max >= put.invoked
+            case .increment(key, _, _), .put(key, _, _, .present), .put(key, _, Operation.keptExpiry, _):
+                call.isOpen || call.returned ?? .max >= put.invoked
             default: false
             }
         }
@@ -116,6 +121,9 @@ final class Clients: @unchecked Sendable {
         guard let partition = operation.key?.partition(of: scenario.partitions) else { return }
         let (id, index) = (begin(at: process), calls.count)
         calls.append(Call(id: id, operation: operation, wallTime: time.wallMilliseconds, invoked: time.now))
+        if case .put(let key, let value, _, .renewal) = operation, value == workload.values[key] {
+            silentRenewals.insert(id)
+        }
         time.trace("client #\(id) at \(process.name) p\(partition): \(TraceFormat.text(operation))")
         process.put(
             .operation(partition, operation, deadline: process.deadline(after: timeout)) { [unowned self] result in
@@ -146,13 +154,18 @@ final class Clients: @unchecked Sendable {
         case (_, .rejected): time.count(.refusals)
         case (_, .unknown) where call.operation.isWrite: time.count(.unknownOutcomes)
         case (.get(let key), .value(let record)) where record.isIntact(for: key):
-            workload.versions[key] = record.version
+            (workload.versions[key], workload.values[key]) = (record.version, record.value)
             time.count(.reads)
         case (.get, .absent), (.delete, .absent): time.count(.reads)
         case (.put(let key, _, _, _), .written(let version, _, _, nil)),
             (.delete(let key, _), .written(let version, _, _, nil)),
             (.increment(let key, _, _), .written(let version, _, _, .some)):
-            workload.versions[key] = version
+            (workload.versions[key], workload.values[key]) = (version, nil)
+            if case .put(_, let value, let expiresAt, let condition) = call.operation {
+                workload.values[key] = value
+                if expiresAt == Operation.keptExpiry { time.count(.keptExpiries) }
+                if case .renewal = condition { time.count(.renewals) }
+            }
             time.count(.writes)
             if let action = afterNextWrite.take() { time.after(0, action) }
         case (.put, .conditionFailed), (.delete, .conditionFailed): time.count(.failedConditions)

@@ -44,6 +44,8 @@ enum ClusterProfile: String, CaseIterable {
     case fullRedis
     /// End with a `PartialFault`, under a separate or an embedded controller.
     case partial, embeddedPartial
+    /// Clients also renew keys and keep their expiry, and `HubWatchers` must receive their writes.
+    case watches
 
     var hasControlPorts: Bool {
         Self.allCases.drop { $0 != .embedded }.prefix { $0 != .rollback }.contains(self)
@@ -78,6 +80,7 @@ enum ClusterProfile: String, CaseIterable {
                 .policyChange, .policyChange, .crash, .powerCut, .gracefulRestart, .isolation, .oneWayPartition,
                 .controllerCrash,
             ]
+        case .watches: [.linkReset, .gracefulRestart, .drain, .isolation, .oneWayPartition, .crash, .slowWrites]
         case .zones: [.zoneOutage, .zoneOutage, .crash, .drain, .wipe]
         case .redisFailovers: [.crash, .powerCut, .gracefulRestart, .isolation, .oneWayPartition, .linkReset]
         case .redisEvents: Self.redisFailovers.faults + [.slowReads, .slowWrites, .hungWrites]
@@ -141,7 +144,9 @@ struct Scenario {
         keys = (0..<random.pick([6, 10, 16])).map { Key(unchecked: Array("k\($0)".utf8)) }.sorted()
         faults =
             [.swarm, .embedded, .redis, .lax, .laxRedis].contains(profile)
-            ? Array(random.shuffled(profile.faults).prefix(7)) : profile.faults
+            ? Array(random.shuffled(profile.faults).prefix(7))
+            // With few kinds of fault, some runs have no reset, which would excuse missing changes.
+            : profile == .watches ? Array(random.shuffled(profile.faults).prefix(2)) : profile.faults
         faultInterval = random.pick([400_000, 900_000])
         networkLatency = random.pick([200, 1_000, 5_000])
         syncLatency = random.pick([500, 4_000, 20_000])

@@ -107,6 +107,7 @@ final class SimulatedCluster {
         redis?.backlog?.fill()
         let filler = scenario.space.map { DiskFiller(self, space: $0) }
         filler?.start()
+        let watchers = profile == .watches ? HubWatchers(self) : nil
         let injector = runFaults(with: redis)
         if scenario.space?.hasLargeValues == false { redis?.backlog?.drain(on: hosts) }
         filler?.check()
@@ -128,6 +129,7 @@ final class SimulatedCluster {
         // A leader remembers a peer's full disk for a second.
         if filler != nil { settle() }
         probe()
+        if let watchers { require { watchers.problem } }
         if time.violations.isEmpty, profile == .policies || time.random.chance(0.25) {
             if profile == .policies { controller.call { try $0.setPolicy(scenario.policy) } }
             settle()

@@ -9,12 +9,15 @@ struct Workload {
     let time: Timeline
     /// The last version that clients saw of each key.
     var versions: [Key: Version] = [:]
+    /// The value that clients saw with that version.
+    var values: [Key: [UInt8]] = [:]
 
     /// The checkers must accept that these keys vanish, so no other key ever gets a TTL.
     var expiringKeys: ArraySlice<Key> { scenario.keys.prefix(2) }
 
     func operation(id: UInt64) -> Operation {
         let (key, value) = (time.random.pick(scenario.keys), Array("\(id * 1_000)".utf8))
+        if scenario.profile == .watches, time.random.chance(0.4) { return expiryOperation(value: value) }
         let unchanged = versions[key].map { Condition.version([$0]) } ?? .absent
         switch time.random.pick(weights: [7, 4, 2, 2, 3, 1, 3]) {
         case 0: return .get(key)
@@ -26,6 +29,19 @@ struct Workload {
             let expiry = time.wallMilliseconds + time.duration(100, 700) / 1_000
             return .put(time.random.pick(Array(expiringKeys)), value: value, expiresAt: expiry, .none)
         default: return transaction(id: id, in: key.partition(of: scenario.partitions))
+        }
+    }
+
+    /// A renewal usually keeps the value, but one that changes it is an ordinary put for watchers.
+    private func expiryOperation(value: [UInt8]) -> Operation {
+        let key = time.random.pick(Array(expiringKeys))
+        let expiry = time.wallMilliseconds + time.duration(400, 2_000) / 1_000
+        switch (time.random.below(6), versions[key], values[key]) {
+        case (0..<2, let version?, let old?): return .put(key, value: old, expiresAt: expiry, .renewal(version))
+        case (2, let version?, _): return .put(key, value: value, expiresAt: expiry, .renewal(version))
+        case (3, _, _): return .put(key, value: value, expiresAt: Operation.keptExpiry, .none)
+        case (4, _, _): return .get(key)
+        default: return .put(key, value: value, expiresAt: expiry, .none)
         }
     }
 

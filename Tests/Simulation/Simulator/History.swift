@@ -49,6 +49,8 @@ struct KeyState: Hashable {
     var value: [UInt8]?
     var expiresAt: UInt64 = 0
     var floor: Version = .zero
+    /// Whether reads must return `expiresAt`. Histories of real clusters do not record expiry times.
+    var isExpiryChecked = false
 }
 
 /// Checks whether one key's calls have an order that explains every response, using the Wing and Gong search with
@@ -152,6 +154,7 @@ public struct LinearizabilityChecker {
         switch call.outcome {
         case .value(let record):
             guard record.value == state.value, state.value != nil, record.version >= state.floor else { return nil }
+            guard !state.isExpiryChecked || record.expiresAt == state.expiresAt else { return nil }
             var state = state
             state.floor = record.version
             return state
@@ -202,6 +205,8 @@ public struct LinearizabilityChecker {
         switch operation {
         case .put(_, _, _, .version(let versions)), .delete(_, .version(let versions)):
             guard state.value != nil, versions.contains(where: { $0 >= state.floor }) else { return nil }
+        case .put(_, _, _, .renewal(let version)):
+            guard state.value != nil, version >= state.floor else { return nil }
         case .put(_, _, _, .present), .delete(_, .present):
             guard state.value != nil else { return nil }
         case .put(_, _, _, .absent), .delete(_, .absent):
@@ -211,9 +216,11 @@ public struct LinearizabilityChecker {
         var state = state
         state.floor = version ?? state.floor
         switch operation {
-        case .put(_, let value, let expiresAt, _):
-            state.value = value
-            state.expiresAt = expiresAt
+        case .put(_, let value, Operation.keptExpiry, _):
+            (state.value, state.isExpiryChecked) = (value, true)
+        case .put(_, let value, let expiresAt, let condition):
+            (state.value, state.expiresAt) = (value, expiresAt)
+            if case .renewal = condition { state.isExpiryChecked = true }
         case .delete:
             state.value = nil
             state.expiresAt = 0

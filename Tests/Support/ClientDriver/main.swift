@@ -5,6 +5,23 @@ import KVClient
 // Each input line is an operation and a percent-encoded key. Each output line is the result, or the kind of the error.
 // For Tests/Bench, the line `load put|get TASKS KEYS MILLISECONDS` measures concurrent calls.
 
+let followers = Followers()
+
+/// `argument` is the TTL of a session, or the value of its put.
+func follow(_ operation: String, _ key: String, _ argument: String, _ store: StoreClient) async throws(StoreError)
+    -> String
+{
+    switch operation {
+    case "view": return await followers.openView(key, store)
+    case "state": return await followers.state()
+    case "follow": await followers.startWatch(key, store)
+    case "session": await followers.openSession(ttl: .seconds(Int(argument) ?? 0), store)
+    case "register": try await followers.put(key, argument)
+    default: return try await perform(operation, key, store)
+    }
+    return "done"
+}
+
 func perform(_ operation: String, _ key: String, _ store: StoreClient) async throws(StoreError) -> String {
     switch operation {
     case "incr": return String(try await store.increment(key))
@@ -61,8 +78,9 @@ while let words = readLine()?.split(separator: " ").map(String.init) {
         FileHandle.standardOutput.write(Data((report + "\n").utf8))
         continue
     }
-    do throws(StoreError) { result = try await perform(words[0], words[1].removingPercentEncoding ?? "", client) } catch
-    {
+    do throws(StoreError) {
+        result = try await follow(words[0], words[1].removingPercentEncoding ?? "", words.last ?? "", client)
+    } catch {
         result = "\(error.mayHaveHappened ? "unknown" : "failed"): \(error)"
     }
     FileHandle.standardOutput.write(Data((result + "\n").utf8))

@@ -1,4 +1,5 @@
-"""A TLS proxy in front of a node. It counts what a client sends, and can be slow or change its certificate."""
+"""A TLS proxy in front of a node. It counts what a client sends, and can be slow, disturb requests or change its
+certificate."""
 
 import asyncio
 import contextlib
@@ -31,6 +32,9 @@ class Front:
         self.connections = self.plain_connections = 0
         self.requests = []
         """The first line of each."""
+        self.disturb = lambda request: None
+        """Returns None to forward the request, a delay in seconds, "hold", "cut" or the bytes of a response."""
+        self.held = []
         self._target, self._tls, self._sessions = target, None, set()
         self._listener = socket.create_server((host, 0), backlog=512)
         self._listener.setblocking(False)
@@ -49,6 +53,13 @@ class Front:
     def cut(self):
         """Closes every connection."""
         self._end()
+
+    def release(self):
+        """Delivers the held requests, whose clients may have left, and waits for their responses."""
+        while self.held:
+            with socket.create_connection(self._target) as connection:
+                connection.sendall(self.held.pop())
+                connection.recv(1)
 
     def close(self):
         self._end(self._accepting)
@@ -111,8 +122,17 @@ class Front:
                 if self.rejections > 0 and (increments := (head + body).count(b"increment")):
                     self.rejections -= increments
                     to_client.write(_REJECTION)
-                else:
-                    to_node.write(head + body)
+                    continue
+                match self.disturb(head + body):
+                    case "cut":
+                        return
+                    case "hold":
+                        self.held.append(head + body)
+                    case bytes(response):
+                        to_client.write(response)
+                    case delay:
+                        await asyncio.sleep(delay or 0)
+                        to_node.write(head + body)
 
     async def _forward_responses(self, responses, to_client):
         with contextlib.suppress(OSError):

@@ -7,6 +7,7 @@ import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 
+import followers
 from harness.waiting import eventually
 
 PATIENCE = 30
@@ -23,6 +24,7 @@ class Scenario:
     slow: str = ""
     """`names` or `handshakes`."""
     host: str = "localhost"
+    clients: tuple[str, ...] = ("swift", "blocking", "asyncio")
 
 
 def short_deadlines(trial):
@@ -35,6 +37,22 @@ def cancelled_calls(trial):
     trial.expect("get", "absent")
     trial.front.cut()
     trial.repeat("cancel", until="done")
+
+
+def cancelled_after_sending(trial):
+    """No new connection can be opened, so the last call needs one that the cancelled calls have used."""
+
+    def has_kept_a_connection():
+        trial.front.handshake_seconds = trial.front.response_seconds = 0
+        trial.front.cut()
+        trial.repeat("get", until="absent")
+        trial.front.handshake_seconds, trial.front.response_seconds = PATIENCE, SHORT
+        for _ in range(3):
+            trial.expect("cancel", "cancelled|failed: .*")
+            time.sleep(SLOW)
+        return trial.run("get") == "absent"
+
+    eventually(has_kept_a_connection, "a connection outlives a cancelled call", PATIENCE)
 
 
 def hung_name(trial):
@@ -145,6 +163,7 @@ SCENARIOS = {
     "short_deadlines_and_slow_handshakes": Scenario(short_deadlines, SHORT, "handshakes"),
     "cancelled_calls_and_slow_names": Scenario(cancelled_calls, slow="names"),
     "cancelled_calls_and_slow_handshakes": Scenario(cancelled_calls, slow="handshakes"),
+    "cancelled_after_sending": Scenario(cancelled_after_sending, 5),
     "hung_name": Scenario(hung_name, SHORT),
     "first_burst": Scenario(first_burst, slow="handshakes"),
     "burst_after_a_cut": Scenario(burst_after_a_cut, slow="names"),
@@ -156,4 +175,8 @@ SCENARIOS = {
     "broken_ca_file": Scenario(broken_ca_file, 5),
     "untrusted_server": Scenario(untrusted_server, SHORT),
     "wrong_host_name": Scenario(wrong_host_name, SHORT, host="127.0.0.2"),
+    "passing_faults": Scenario(followers.passing_faults, 2),
+    "passing_faults_of_commands": Scenario(followers.passing_faults_of_commands, clients=("cli",)),
+    "slow_consumer": Scenario(followers.slow_consumer),
+    "slow_renewals": Scenario(followers.slow_renewals),
 }

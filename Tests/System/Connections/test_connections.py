@@ -1,4 +1,4 @@
-"""Every row of SCENARIOS runs against the Swift client and both Python clients, each in its own process."""
+"""Every row of SCENARIOS runs against the Swift client and both Python clients, or the CLI, each in its own process."""
 
 import contextlib
 import pathlib
@@ -19,7 +19,6 @@ from harness.waiting import eventually
 from scenarios import PATIENCE, SCENARIOS, SLOW
 
 HERE = pathlib.Path(__file__).parent
-CLIENTS = ("swift", "blocking", "asyncio")
 
 
 def command(client, timeout, url):
@@ -33,7 +32,7 @@ class Trial(contextlib.ExitStack):
 
     def start(self, test, name, client):
         scenario, self.test, self.key = SCENARIOS[name], test, f"{name}.{client}"
-        directory = test.directory / self.key
+        self.directory = directory = test.directory / self.key
         directory.mkdir()
         self.old_ca, self.new_ca = ((test.security[each] / "ca.crt").read_text() for each in ("old", "new"))
         self.ca, self.hung_names, slow_names = (directory / each for each in ("ca.crt", "hung", "slow"))
@@ -52,27 +51,40 @@ class Trial(contextlib.ExitStack):
             "HUNG_NAMES": self.hung_names,
             "PYTHONPATH": f"{ROOT}/Sources/Clients/Python",
         }
-        arguments = command(client, scenario.timeout, f"https://{scenario.host}:{self.front.port}")
-        pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
-        environment = inherited() | {variable: str(path) for variable, path in paths.items()}
-        self._process = self.enter_context(spawn(arguments, env=environment, text=True, **pipes))
-        self.callback(end, self._process)
+        self._url, self._processes = f"https://{scenario.host}:{self.front.port}", []
+        self._environment = inherited() | {variable: str(path) for variable, path in paths.items()}
+        if client != "cli":
+            self._process = self._spawn(command(client, scenario.timeout, self._url), stdout=subprocess.PIPE)
 
-    def run(self, operation):
-        print(operation, self.key, file=self._process.stdin, flush=True)
+    def _spawn(self, arguments, **pipes):
+        process = self.enter_context(spawn(arguments, env=self._environment, text=True, stdin=subprocess.PIPE, **pipes))
+        self.callback(end, process)
+        self._processes.append(process)
+        return process
+
+    def kv(self, *arguments):
+        return self._spawn([executable(build=False), "--url", self._url, *arguments], stdout=subprocess.DEVNULL)
+
+    def signal(self, number):
+        for process in self._processes:
+            process.send_signal(number)
+
+    def run(self, operation, suffix=""):
+        """`suffix` extends the key, and may add an argument after a space."""
+        print(operation, self.key + suffix, file=self._process.stdin, flush=True)
         if not select.select([self._process.stdout], [], [], 2 * PATIENCE)[0]:
             raise TimeoutError(f"{operation} does not return")
         return self._process.stdout.readline().strip()
 
-    def expect(self, operation, pattern):
-        self.test.assertRegex(self.run(operation), f"^{pattern}$")
+    def expect(self, operation, pattern, suffix=""):
+        self.test.assertRegex(self.run(operation, suffix), f"^{pattern}$")
 
-    def repeat(self, operation, until, before=lambda: None):
+    def repeat(self, operation, until, before=lambda: None, suffix=""):
         results = []
 
         def succeeds():
             before()
-            results.append(self.run(operation))
+            results.append(self.run(operation, suffix))
             return re.fullmatch(until, results[-1])
 
         eventually(succeeds, lambda: f"{operation} returns {results[-1]!r} instead of {until!r}", PATIENCE)
@@ -90,8 +102,12 @@ class Trial(contextlib.ExitStack):
         self.front.present(self.test.security[authority])
         self.front.cut()
 
-    def put(self):
-        self.test.cluster.ask(f"/kv/{self.key}", "worker1", "PUT", {"value": "v"})
+    def put(self, key=None, value="v"):
+        self.test.cluster.ask(f"/kv/{key or self.key}", "worker1", "PUT", {"value": value})
+
+    def get(self, key):
+        entries = self.test.cluster.ask(f"/keys?values=true&limit=1&prefix={key}", "worker1")["keys"]
+        return entries[0]["value"] if entries and entries[0]["key"] == key else None
 
 
 class ConnectionTests(unittest.TestCase):
@@ -113,7 +129,7 @@ class ConnectionTests(unittest.TestCase):
 
     def check(self, name):
         with ThreadPoolExecutor() as pool:
-            runs = {client: pool.submit(self.play, name, client) for client in CLIENTS}
+            runs = {client: pool.submit(self.play, name, client) for client in SCENARIOS[name].clients}
         for client, run in runs.items():
             with self.subTest(client):
                 run.result()
