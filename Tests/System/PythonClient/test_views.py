@@ -1,4 +1,4 @@
-"""Views under rejections, forks and concurrent changes."""
+"""Views under rejections, forks and concurrent changes, and the watches that feed them."""
 
 import json
 import os
@@ -7,7 +7,7 @@ import unittest
 
 from harness.suite import shared_cluster
 from harness.waiting import eventually
-from kvstore import Client, Delete, NotThisStore, Put, Refused
+from kvstore import Client, Delete, NotThisStore, Put, Refused, Reset
 from scripted import Mock, answer, problem
 from test_streams import event, stream
 
@@ -78,6 +78,18 @@ class ClusterTests(unittest.TestCase):
             self.store.delete(keys[0])
             eventually(lambda: len(view) == 29, "the delete")
             self.assertRaises(KeyError, lambda: view[keys[0]])
+
+    def test_a_watch_can_resume_within_a_backlog(self):
+        with self.store.watch("{backlog}/") as watch:
+            self.store.put("{backlog}/first", b"")
+            self.assertEqual([next(watch), next(watch).key], [Reset(), "{backlog}/first"])
+        keys = [f"{{backlog}}/{number}" for number in range(40)]
+        for key in keys:
+            self.store.put(key, bytes(4_000))
+        with self.store.watch("{backlog}/", after=watch.position) as watch:
+            next(change for change in watch if change.key == keys[30])
+        with self.store.watch("{backlog}/", after=watch.position) as watch:
+            self.assertIn(next(watch).key, keys[20:31])
 
     def test_a_view_of_one_key(self):
         self.store.batch([Put("leader", b"a"), Put("leader/waiter", b"b")])

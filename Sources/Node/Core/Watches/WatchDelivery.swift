@@ -34,8 +34,9 @@ struct WatchDelivery: Sendable {
             nextIndex = end
             for change in whole.changes[first..<end] {
                 let index = Int(change.key.partition(of: cursor.versions.count).rawValue)
-                // A partition without a position must keep none, so that resuming gives the reset that is still due.
-                cursor.versions[index] = cursor.versions[index].map { max($0, change.record.version) }
+                // While a reset is due, the watcher's position stays before the gap, or is missing.
+                guard let earlier = cursor.versions[index], let final = whole.cursor.versions[index] else { continue }
+                cursor.versions[index] = max(earlier, min(change.record.version, final))
             }
             var part = WatchReport(changes: Array(whole.changes[first..<end]), cursor: cursor)
             part.isBehind = startedBehind || whole.isBehind || whole.isReset
