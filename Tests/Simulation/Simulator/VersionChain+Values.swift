@@ -7,7 +7,11 @@ extension VersionChainChecker {
     mutating func checkValues() {
         var unknown: [[UInt8]: (place: Int, isSpent: Bool)] = [:]
         for (place, call) in calls.enumerated() where Self.isUnplaced(call) {
-            if let value = call.value { unknown[value] = (place, false) }
+            // Only a renewal repeats a value, and it starts after the write that it renews.
+            guard let value = call.value, unknown[value].map({ call.start < calls[$0.place].start }) ?? true else {
+                continue
+            }
+            unknown[value] = (place, false)
         }
         var before: Link.Value = .tombstone
         for link in links {
