@@ -17,13 +17,15 @@ import Testing
             node.respond(written)
             for (leader, field) in [("worker1", ""), ("worker2", #""leader":"worker2","#)] {
                 node.script.withLock { $0.leader = leader }
-                let response = try await http.json("POST", "/batch?stream=true&timeout=77", puts)
+                let response = try await http.json("POST", "/batch?stream=true&timeout=60000", puts)
                 #expect(
                     response.body == #"{"results":[\#(result(0, leader: field)),\#(result(1, leader: field))]}"# + "\n")
                 #expect(response.headers["content-type"] == "application/x-ndjson")
                 #expect(response.headers["content-length"] == "\(response.body.utf8.count)")
             }
-            #expect(node.script.withLock { $0.timeouts } == [77, 77, 77, 77])
+            // Each operation gets what is left of the request's timeout, and not the default of 5 s.
+            let timeouts = node.script.withLock { $0.timeouts }
+            #expect(timeouts.count == 4 && timeouts.allSatisfy((5_001...60_000).contains))
             #expect(
                 try await http.json("POST", "/batch?stream=true", #"{"operations":[]}"#).body == "{\"results\":[]}\n")
         }
