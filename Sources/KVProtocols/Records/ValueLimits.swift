@@ -40,9 +40,3 @@ package struct ValueLimits: Hashable, Sendable {
         return keySpaceID.count == 16 || UInt8(String(decoding: keySpaceID, as: UTF8.self)).map { $0 < 16 } == true
     }
 }
-
-extension ClusterLevel {
-    /// The first level at which every node applies `ValueLimits.redis`, and can therefore restore Redis values that
-    /// exceed `ValueLimits.ordinary`.
-    package static let largeRedisValues: Int = 9
-}

@@ -64,9 +64,3 @@ package struct AuditRecord: Hashable, Sendable, Codable {
             client: truncate(client), via: via.map(truncate), outcome: truncate(outcome))
     }
 }
-
-extension ClusterLevel {
-    /// The first level at which audit records are stored as cluster events. From this level on, a controller tolerates
-    /// stored events of an unknown kind, which it may find after a rollback to an older release.
-    package static let auditEvents = 7
-}

@@ -11,11 +11,6 @@ package struct JoinTicket: Hashable, Sendable, Codable {
     }
 }
 
-extension ClusterLevel {
-    /// The first level at which nodes join by invitation, and tokens are cluster-wide.
-    package static let enrollment = 8
-}
-
 extension ClusterMap {
     /// The control addresses of up to eight nodes, starting with the members of the system partition, which stores the
     /// embedded controller's state. Empty if the controller is a separate process.

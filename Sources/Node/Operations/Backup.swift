@@ -84,9 +84,3 @@ public struct BackupReply: Hashable, Sendable {
         entry.key.bytes.count + (entry.record.value?.count ?? 0) + 128
     }
 }
-
-extension ClusterLevel {
-    /// The first cluster level with point-in-time scans and version floors. A version floor is a lower bound that a
-    /// restore sets for the future versions of a partition.
-    public static let backups = 8
-}

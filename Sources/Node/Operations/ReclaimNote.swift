@@ -24,8 +24,3 @@ public enum ReclaimNote {
             && key.bytes.suffix(6).elementsEqual("}!root".utf8)
     }
 }
-
-extension ClusterLevel {
-    /// The first cluster level at which followers with a full disk store a `ReclaimNote`.
-    package static let reclaimNotes: Int = 9
-}

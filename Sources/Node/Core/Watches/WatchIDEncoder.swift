@@ -80,8 +80,3 @@ private struct CursorEncoder: Sendable {
         nextSaveAt = now + Self.refreshMilliseconds
     }
 }
-
-extension ClusterLevel {
-    /// The first cluster level at which nodes exchange watch checkpoints and change logs.
-    static let watchContinuity = 8
-}

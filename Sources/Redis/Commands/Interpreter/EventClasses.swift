@@ -77,9 +77,3 @@ package struct EventClasses: OptionSet, Hashable, Sendable, CustomStringConverti
     /// The enabled kinds of notification channels: `keyspace`, `keyevent`, both or neither.
     var channels: EventClasses { intersection([.keyspace, .keyevent]) }
 }
-
-extension ClusterLevel {
-    /// The first cluster level at which every leader preserves the `EventClasses` in the root record, and supports
-    /// `SettingCommands`.
-    package static let keyspaceNotifications: Int = 9
-}

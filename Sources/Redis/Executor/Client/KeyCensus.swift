@@ -1,11 +1,6 @@
 import KVProtocols
 package import KVRedisCommands
 
-extension ClusterLevel {
-    /// The first level at which a leader supports `CensusStep`.
-    static let keyCensus: Int = 9
-}
-
 /// Counts a database's keys for INFO, on demand and in the background, so that writes need not maintain a counter.
 ///
 /// All clients of a listener share the results. Counting runs in steps, whose average cost is limited to

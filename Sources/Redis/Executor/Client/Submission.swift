@@ -13,12 +13,6 @@ package struct ClientIdentity: Hashable, Sendable {
     }
 }
 
-extension ClusterLevel {
-    /// The first level at which a resent batch marks the requests that were in flight when a leader failed, so that the
-    /// next leader limits their memory.
-    static let memoryLimitedResends: Int = 9
-}
-
 /// A sequence of one client's requests, which run in order, together with their deadlines and completion.
 final class Submission {
     /// Common commands whose work is bounded by the size of their arguments and of one value per argument.

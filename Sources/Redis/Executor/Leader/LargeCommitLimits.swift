@@ -1,11 +1,6 @@
 import KVProtocols
 import KVRedisCommands
 
-extension ClusterLevel {
-    /// The first level at which executors understand write sets and progress probes.
-    static let largeCommits: Int = 9
-}
-
 /// The limits of a group commit that is divided into several transactions.
 package struct LargeCommitLimits: Hashable, Sendable {
     /// The limits on the records and bytes that one request may read. The same limits apply separately to its writes.

@@ -2,12 +2,6 @@ import KVOperations
 import KVProtocols
 package import KVRedisCommands
 
-extension ClusterLevel {
-    /// The first level at which Redis listeners understand `Response.flushed`, which reports that a script has run
-    /// FLUSHALL or FLUSHDB.
-    fileprivate static let scriptFlushes: Int = 9
-}
-
 /// Runs one request, and applies all of its writes or none.
 struct RequestRunner {
     /// A resent request that was in flight when a leader failed has its memory budget divided by this number, because

@@ -1,10 +1,5 @@
 import KVProtocols
 
-extension ClusterLevel {
-    /// The first cluster level at which a stream may have counters and consumer groups.
-    static let consumerGroups: Int = 9
-}
-
 /// A stream's last ID and counters. They are stored in the stream's main record (its head), outside its trees.
 ///
 /// At cluster level 8, the stored form is only the last ID. The extended form continues with the largest deleted ID,
