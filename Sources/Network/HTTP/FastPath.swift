@@ -1,6 +1,6 @@
 package import NIOCore
 
-/// Handles some requests of a route as soon as their bytes have arrived, without NIO's HTTP parser and without a task.
+/// Handles some requests of a route as soon as their bytes have arrived, without NIO's HTTP parser and Hummingbird.
 /// Suitable for requests that can be recognized by their head alone and have a short body. All other requests take the
 /// general path, through NIO's parser and Hummingbird.
 package protocol FastPath: Sendable {

@@ -11,7 +11,7 @@ package struct Route: Sendable {
     package let label: String
     let access: RequiredAccess
     private let inputs: RouteInputs.Table
-    /// Handles the route's simple requests without creating a Swift `Task`. `respond` handles the others.
+    /// Handles the route's simple requests directly on the connection's bytes. `respond` handles the others.
     let fastPath: (any FastPath)?
     let respond: @Sendable (RequestContext) async throws -> Response
 

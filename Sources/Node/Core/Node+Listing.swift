@@ -4,47 +4,55 @@ import KVReplication
 import KVPeers
 
 /// Key listing: requests pages from the leaders of the partitions that the prefix can match, and merges them.
-extension Node {
+extension Node: KeyCounter {
     private static let retryMilliseconds: UInt64 = 20
     private static let slowRetryMilliseconds: UInt64 = 200
+
+    package var partitionCount: Int { settings.partitions }
 
     public func list(_ request: ListRequest) async -> ListReply {
         if request.localOnly {
             return await core.listLocally(request) ?? .unavailable(partitionCount: settings.partitions)
         }
-        return await listings.run(request) { await listAtLeaders(request) }
+        var request: ListRequest = request
+        if level < ClusterLevel.trimmedListings { request.trimming = ListTrimming() }
+        return await listings.run(request) {
+            await listAtLeaders(request, deadline: Clocks.monotonicMilliseconds() + Self.peerRequestTimeoutMilliseconds)
+        }
     }
 
-    private func listAtLeaders(_ request: ListRequest) async -> ListReply {
-        let deadline = Clocks.monotonicMilliseconds() + Self.peerRequestTimeoutMilliseconds
-        var remaining = Slot.partitions(matching: request.prefix, of: settings.partitions).map {
-            PartitionID(UInt16($0))
-        }
+    private func listAtLeaders(_ request: ListRequest, deadline: UInt64) async -> ListReply {
+        var remaining: [PartitionID] = request.partitions(of: settings.partitions)
         var previouslyRemaining: [PartitionID] = []
         var isAnyDiskFull = false
-        var merged = LeaderPageMerge(limit: request.limit, partitionCount: settings.partitions)
+        var merged = LeaderPageMerge(request, partitionCount: settings.partitions)
         while true {
-            let groups = await groupByLeader(remaining)
-            remaining = groups.leaderless
             merged.uncommitted = []
             var unavailablePartitions: [(NodeID, PartitionID)] = []
             // Near the deadline, a leader that does not reply stays in the cache of leaders, because it may simply have
             // had too little time.
             let isNearDeadline: Bool =
                 Clocks.monotonicMilliseconds() + Self.peerRequestTimeoutMilliseconds / 2 > deadline
-            for (node, partitions, reply) in await requestPages(groups.led, request, deadline: deadline) {
-                guard case .list(let entries, let resumeAfter, let unavailable)? = reply else {
-                    if !isNearDeadline { core.enqueue(.invalidateLeader(node, partitions)) }
-                    remaining += partitions
+            for page in await requestPages(of: exchange(&remaining, with: []), request, deadline: deadline) {
+                guard let node = page.leader, let unavailable = merged.add(page) else {
+                    if !isNearDeadline, let node = page.leader {
+                        core.enqueue(.invalidateLeader(node, page.partitions))
+                    }
+                    remaining += page.partitions
                     continue
                 }
-                merged.add(entries, resumeAfter: resumeAfter, except: Set(unavailable))
                 unavailablePartitions += unavailable.map { (node, $0) }
                 remaining += unavailable
             }
+            if remaining.isEmpty { return merged.reply(incomplete: []) }
+            if merged.mayLackGroups {
+                var ungrouped: ListRequest = request
+                ungrouped.trimming.delimiter = []
+                let retryDeadline: UInt64 = Clocks.monotonicMilliseconds() + Self.peerRequestTimeoutMilliseconds / 2
+                return await listAtLeaders(ungrouped, deadline: max(deadline, retryDeadline))
+            }
             remaining.sort()
             let now = Clocks.monotonicMilliseconds()
-            if remaining.isEmpty { return merged.reply(incomplete: []) }
             isAnyDiskFull = await core.perform { $0.disk.isAnyDiskFull } ?? false
             if now >= deadline || Task.isCancelled { break }
             await invalidateStaleLeaders(
@@ -57,7 +65,7 @@ extension Node {
             previouslyRemaining = remaining
             do { try await Task.sleep(for: .milliseconds(min(delay, deadline - now))) } catch { break }
         }
-        if isAnyDiskFull, request.acceptsUncommitted { merged.add(merged.uncommitted, resumeAfter: nil, except: []) }
+        if isAnyDiskFull, request.acceptsUncommitted { merged.acceptUncommitted() }
         if !isAnyDiskFull, !Task.isCancelled {
             recordListingFailure(in: remaining, begunAt: deadline - Self.peerRequestTimeoutMilliseconds)
         }
@@ -101,81 +109,23 @@ extension Node {
         }
     }
 
-    private func groupByLeader(
-        _ partitions: [PartitionID]
-    ) async -> (led: [(NodeID, [PartitionID])], leaderless: [PartitionID]) {
-        guard let leaders = await core.perform({ partitions.map($0.operations.leader) }) else {
-            return ([], partitions)
-        }
-        var groups: [NodeID: [PartitionID]] = [:]
-        var leaderless: [PartitionID] = []
-        for (partition, leader) in zip(partitions, leaders) {
-            if let leader {
-                groups[leader, default: []].append(partition)
-            } else {
-                leaderless.append(partition)
-            }
-        }
-        return (groups.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }, leaderless)
-    }
-
     private func requestPages(
-        _ groups: [(NodeID, [PartitionID])], _ request: ListRequest, deadline: UInt64
-    ) async -> [(NodeID, [PartitionID], PeerReply?)] {
-        await withTaskGroup(of: (NodeID, [PartitionID], PeerReply?).self) { tasks in
-            for (node, partitions) in groups {
-                tasks.addTask {
-                    let peerRequest = PeerRequest.list(
-                        partitions, prefix: request.prefix, after: request.after, limit: UInt32(request.limit),
-                        values: request.values)
-                    return (node, partitions, await self.core.sendRequest(node, peerRequest, deadline: deadline))
+        of partitions: [PartitionID], _ request: ListRequest, deadline: UInt64
+    ) async -> [LeaderReply] {
+        await withCheckedContinuation { continuation in
+            core.run { core in
+                guard let core else {
+                    return continuation.resume(returning: [LeaderReply(leader: nil, partitions: partitions)])
+                }
+                let page: ([PartitionID]) -> PeerRequest = {
+                    .list(
+                        $0, prefix: request.prefix, after: request.after, limit: UInt32(request.limit),
+                        values: request.values, request.trimming)
+                }
+                core.peerRequests.sendToLeaders(of: partitions, deadline: deadline, page) {
+                    continuation.resume(returning: $0)
                 }
             }
-            return await tasks.reduce(into: []) { $0.append($1) }
         }
-    }
-}
-
-/// Merges the leaders' pages, each in ascending order, and truncates the result at the limits.
-private struct LeaderPageMerge {
-    let limit: Int
-    let partitionCount: Int
-    /// The entries that leaders returned for partitions that they reported as unavailable. These entries may be
-    /// uncommitted, so `add` keeps them out of the merged page.
-    var uncommitted: [KeyRecord] = []
-    private var entries: [KeyRecord] = []
-    /// The key up to which all pages are complete; `nil` if no page ended early.
-    private var completeUpTo: Key?
-
-    init(limit: Int, partitionCount: Int) {
-        self.limit = limit
-        self.partitionCount = partitionCount
-    }
-
-    /// Adds a leader's page. `end` is the key up to which the leader examined all keys; `nil` if no keys follow.
-    mutating func add(_ page: [KeyRecord], resumeAfter end: Key?, except unavailable: Set<PartitionID>) {
-        if let end { completeUpTo = min(completeUpTo ?? end, end) }
-        guard !unavailable.isEmpty else { return entries += page }
-        for entry in page {
-            if unavailable.contains(entry.key.partition(of: partitionCount)) {
-                uncommitted.append(entry)
-            } else {
-                entries.append(entry)
-            }
-        }
-    }
-
-    func reply(incomplete: [PartitionID]) -> ListReply {
-        var sorted = entries.sorted { $0.key < $1.key }
-        var end = completeUpTo
-        if let completeUpTo { sorted = Array(sorted.prefix { $0.key <= completeUpTo }) }
-        let fittingCount = PageLimits.fittingCount(sorted.prefix(limit).lazy.map { $0.record.value?.count ?? 0 })
-        if fittingCount < sorted.count {
-            sorted = Array(sorted.prefix(fittingCount))
-            end = sorted.last?.key
-        }
-        return ListReply(
-            entries: sorted.map { ListReply.Entry(key: $0.key, record: $0.record) }, resumeAfter: end,
-            incomplete: incomplete)
     }
 }

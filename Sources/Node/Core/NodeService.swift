@@ -113,6 +113,11 @@ public struct ListRequest: Hashable, Sendable {
     /// Whether the page may include uncommitted keys from the partitions whose committed keys could not be listed. This
     /// takes effect only while a disk in the cluster is full.
     package var acceptsUncommitted = false
+    /// The parts of the page that the caller does not need. A node may return them anyway, except as `KeyCounter`
+    /// specifies.
+    package var trimming = ListTrimming()
+    /// If set, only the partitions with these indexes are listed. Only a `KeyCounter` supports this.
+    package var partitionRange: Range<Int>?
 
     public init(prefix: [UInt8], after: Key?, limit: Int, values: Bool, localOnly: Bool) {
         self.prefix = prefix
@@ -121,6 +126,18 @@ public struct ListRequest: Hashable, Sendable {
         self.values = values
         self.localOnly = localOnly
     }
+
+    /// The partitions to list, in a cluster with `count` partitions.
+    func partitions(of count: Int) -> [PartitionID] {
+        let matching: Range<Int> = Slot.partitions(matching: prefix, of: count)
+        return matching.clamped(to: partitionRange ?? matching).map { PartitionID(UInt16($0)) }
+    }
+}
+
+/// A node whose `list` supports `ListTrimming.countsOnly` and `ListRequest.partitionRange`, from the cluster level
+/// `ClusterLevel.trimmedListings` on.
+package protocol KeyCounter: NodeService {
+    var partitionCount: Int { get }
 }
 
 /// A request to watch a key or a key prefix.
@@ -199,6 +216,8 @@ public struct ListReply: Hashable, Sendable {
     public struct Entry: Hashable, Sendable {
         public var key: Key
         public var record: Record
+        /// The whole length of the value in bytes, if the leader may have truncated it.
+        package var valueSize: Int?
 
         public init(key: Key, record: Record) {
             self.key = key
@@ -216,6 +235,9 @@ public struct ListReply: Hashable, Sendable {
     /// Whether the page is incomplete while a disk in the cluster is full. If no write quorum has space for a value,
     /// the value stays uncommitted, and its partition cannot be listed until the value is deleted or stored.
     package var isBlockedBySpace = false
+    /// The number of keys that the leaders counted instead of returning them. Each leader stops at another key, so the
+    /// number is useful only if `resumeAfter` is `nil` or a single partition was listed.
+    package var keyCount: Int = 0
 
     public init(entries: [Entry], resumeAfter: Key?, incomplete: [PartitionID]) {
         self.entries = entries

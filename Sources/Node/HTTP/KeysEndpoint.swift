@@ -1,21 +1,41 @@
 internal import HTTPTypes
 internal import HummingbirdCore
 internal import KVHTTP
+internal import KVLimits
 internal import KVNode
 internal import KVProtocols
+internal import KVSecurity
 internal import KVService
+internal import NIOCore
 
 /// `GET /keys`: a page of keys in ascending byte order, optionally grouped by their prefix up to a delimiter.
 struct KeysEndpoint {
     static let defaultLimit = 100
+    static var badCursor: Problem {
+        .badRequest("bad_cursor", "the cursor is invalid; use next_cursor from the previous page")
+    }
 
     let service: KeyService
 
     func respond(_ request: RequestContext) async throws -> Response {
         try request.requireMethod(.get, .head, .delete)
         if request.method == .delete { return try await PrefixEndpoint(service: service).delete(request) }
+        return try await page(request.query, as: request.grant, lease: request.responseLease).response
+    }
+
+    private func page(_ text: Substring?, as grant: Grant, lease: MemoryLease) async throws(Problem) -> PreparedResponse
+    {
+        let (query, includesValues) = try parse(text)
+        let listing: Listing
+        do { listing = try await service.list(query, as: grant, lease: lease) } catch { throw Problem(error) }
+        let bytes = listing.entries.reduce(0) { $0 + ($1.record.value?.count ?? 0) }
+        let body = await WorkOffloading.run(bytes: bytes) { listing.body(includesValues) }
+        return PreparedResponse(.ok, contentType: .json, body: body)
+    }
+
+    private func parse(_ text: Substring?) throws(Problem) -> (ListingQuery, includesValues: Bool) {
         let query = try QueryParameters(
-            request.query,
+            text,
             allowed: [
                 "prefix", "start", "end", "delimiter", "limit", "cursor", "values", "preview", "node", "consistency",
                 "match",
@@ -28,10 +48,7 @@ struct KeysEndpoint {
             after: try KeysEndpoint.cursor(query), includesValues: includesValues, previewBytes: preview,
             isLocal: try query.parseIsLocalRead(service), range: try Self.range(query))
         listingQuery.pattern = try Self.pattern(query)
-        let listing = try await service.list(listingQuery, as: request.grant, lease: request.responseLease)
-        let bytes = listing.entries.reduce(0) { $0 + ($1.record.value?.count ?? 0) }
-        let body = await WorkOffloading.run(bytes: bytes) { listing.body(includesValues) }
-        return Response(status: .ok, headers: [.contentType: HTTPField.json.value], body: body)
+        return (listingQuery, includesValues)
     }
 
     private static func pattern(_ query: QueryParameters) throws(Problem) -> KeyPattern? {
@@ -42,8 +59,10 @@ struct KeysEndpoint {
         return pattern
     }
 
-    static func range(_ query: QueryParameters) throws(ServiceError) -> KeyRange {
-        try KeyRange(start: query.bytes("start") ?? [], end: query.bytes("end") ?? [])
+    static func range(_ query: QueryParameters) throws(Problem) -> KeyRange {
+        do { return try KeyRange(start: query.bytes("start") ?? [], end: query.bytes("end") ?? []) } catch {
+            throw Problem(error)
+        }
     }
 
     /// Decodes the `cursor` parameter into the key after which to continue; `nil` if it is absent or empty.
@@ -53,13 +72,39 @@ struct KeysEndpoint {
             guard let bytes = Base64.decodeURLSafe(text) else { throw KeyError.notUTF8 }
             return try Key(validating: bytes)
         } catch {
-            throw .badRequest("bad_cursor", "the cursor is invalid; use next_cursor from the previous page")
+            throw badCursor
+        }
+    }
+}
+
+/// A listing needs a task, but saves the general path's parser and middleware, which cost more than a short page.
+extension KeysEndpoint: FastPath {
+    var maximumBodyLength: Int { 0 }
+
+    func handles(_ head: RequestHead) -> Bool { head.method == .get }
+
+    func respond(
+        _ head: RequestHead, body: ByteBuffer, requestID: String, on loop: any EventLoop,
+        completion: @escaping @Sendable (PreparedResponse) -> Void
+    ) {
+        Task(executorPreference: LoopExecutor(loop)) {
+            let lease = MemoryLease(service.responseBudget, readOnlyTokenName: head.grant.readOnlyTokenName)
+            var response: PreparedResponse
+            do throws(Problem) {
+                response = try await page(head.query, as: head.grant, lease: lease)
+                try lease.requireTotal(response.body.count)
+                response.lease = lease
+            } catch {
+                response = error.preparedResponse(requestID: requestID)
+            }
+            response.servedBy = service.name
+            completion(response)
         }
     }
 }
 
 extension Listing {
-    fileprivate func body(_ includesValues: Bool) -> ResponseBody {
+    fileprivate func body(_ includesValues: Bool) -> [UInt8] {
         var json = JSONWriter(capacity: 64 + entries.count * 64)
         json.beginObject()
         json.name("keys")
@@ -95,6 +140,6 @@ extension Listing {
             json.integer(scannedCount)
         }
         json.endObject()
-        return .inPieces(json.finish())
+        return json.finishBytes()
     }
 }

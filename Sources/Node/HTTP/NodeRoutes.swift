@@ -25,7 +25,8 @@ extension Routes {
                 fastPath: usesFastPath ? KeyFastPath(service: service, bodyLimits: bodyLimits) : nil,
                 respond: key.respond),
             Route(
-                "/keys", label: "keys", access: readOrWrite, inputs: RouteInputs.keyRangeRoute, respond: keys.respond),
+                "/keys", label: "keys", access: readOrWrite, inputs: RouteInputs.keyRangeRoute,
+                fastPath: usesFastPath ? keys : nil, respond: keys.respond),
             Route("/count", label: "keys", access: readOrWrite, respond: PrefixEndpoint(service: service).count),
             Route(
                 "/ttl/*", label: "kv", access: readOrWrite, inputs: RouteInputs.ttlRoute,

@@ -12,6 +12,8 @@ struct PrefixEndpoint {
     /// The cursor before the first key: a NUL, which no key contains. It is not the empty string, because many clients
     /// would mistake an empty cursor for the end of the keys.
     private static let startCursor = Base64.encodeURLSafe([0])
+    /// The second byte of a cursor that holds a partition. It differs from every `PrefixPass`.
+    private static let partitionTag: UInt8 = 3
     private static let commonParameters = ["prefix", "cursor", "timeout", "node"]
 
     let service: KeyService
@@ -44,13 +46,12 @@ struct PrefixEndpoint {
         _ action: KeyService.PrefixAction, _ query: QueryParameters, _ request: RequestContext
     ) async throws -> Response {
         try query.checkNode(service)
-        let (after, pass) = try Self.decodeCursor(query)
+        let start: PrefixProgress = try Self.decodeCursor(query)
         // No key follows this cursor. With it, the CLI announces a new delete that it then makes key by key.
-        if after == .last { request.audit?.hasCursor = false }
+        if start.after == .last { request.audit?.hasCursor = false }
         let (progress, failure) = try await service.countOrDelete(
-            query.bytes("prefix") ?? [], range: try KeysEndpoint.range(query), after: after, pass: pass, action,
-            timeout: try query.timeout(),
-            as: request.grant)
+            query.bytes("prefix") ?? [], range: try KeysEndpoint.range(query), after: start.after, pass: start.pass,
+            partition: start.partition, action, timeout: try query.timeout(), as: request.grant)
         if let failure { throw StatusMapping.problem(ofPrefixOperation: failure) }
         var json = JSONWriter(capacity: 128)
         json.beginObject()
@@ -67,20 +68,29 @@ struct PrefixEndpoint {
     }
 
     /// Encodes the last processed key as a cursor. If the delete takes two passes (see `PrefixPass`), a NUL and the
-    /// number of the pass precede the key.
+    /// number of the pass precede the key. In a count by partitions, a NUL, `partitionTag` and the partition (u16,
+    /// big-endian) precede it.
     private static func encodeCursor(_ progress: PrefixProgress) -> [UInt8] {
-        let bytes = (progress.pass == .single ? [] : [0, progress.pass.rawValue]) + (progress.after?.bytes ?? [])
+        var bytes: [UInt8] = progress.pass == .single ? [] : [0, progress.pass.rawValue]
+        if let partition = progress.partition {
+            bytes = [0, partitionTag, UInt8(truncatingIfNeeded: partition >> 8), UInt8(truncatingIfNeeded: partition)]
+        }
+        bytes += progress.after?.bytes ?? []
         return bytes.isEmpty ? startCursor : Base64.encodeURLSafe(bytes)
     }
 
-    private static func decodeCursor(_ query: QueryParameters) throws -> (after: Key?, pass: PrefixPass) {
-        guard query.bytes("cursor") != startCursor else { return (nil, .single) }
-        if let bytes = query.bytes("cursor").flatMap({ Base64.decodeURLSafe($0) }), bytes.count >= 2, bytes[0] == 0,
-            let pass = PrefixPass(rawValue: bytes[1]), pass != .single
-        {
-            if bytes.count == 2 { return (nil, pass) }
-            if let key = try? Key(validating: Array(bytes[2...])) { return (key, pass) }
+    private static func decodeCursor(_ query: QueryParameters) throws -> PrefixProgress {
+        guard query.bytes("cursor") != startCursor else { return PrefixProgress() }
+        guard let bytes = query.bytes("cursor").flatMap({ Base64.decodeURLSafe($0) }), bytes.count >= 2, bytes[0] == 0
+        else { return PrefixProgress(after: try KeysEndpoint.cursor(query)) }
+        func key(at offset: Int) throws(Problem) -> Key? {
+            guard bytes.count > offset else { return nil }
+            do { return try Key(validating: Array(bytes[offset...])) } catch { throw KeysEndpoint.badCursor }
         }
-        return (try KeysEndpoint.cursor(query), .single)
+        if bytes[1] == partitionTag, bytes.count >= 4 {
+            return PrefixProgress(after: try key(at: 4), partition: Int(bytes[2]) << 8 | Int(bytes[3]))
+        }
+        guard let pass = PrefixPass(rawValue: bytes[1]), pass != .single else { throw KeysEndpoint.badCursor }
+        return PrefixProgress(after: try key(at: 2), pass: pass)
     }
 }

@@ -58,7 +58,7 @@ public enum PeerRequest: Hashable, Sendable {
     case detour(PartitionID, Operation, timeoutMilliseconds: UInt32)
     /// Lists the keys of these partitions, which the recipient leads: at most `limit` keys, in ascending order across
     /// all the partitions.
-    case list([PartitionID], prefix: [UInt8], after: Key?, limit: UInt32, values: Bool)
+    case list([PartitionID], prefix: [UInt8], after: Key?, limit: UInt32, values: Bool, ListTrimming = .init())
     /// Stores a watch checkpoint. There is no reply. Since cluster level 8.
     case saveCursor(checkpoint: UInt64, [UInt8])
     /// Requests a watch checkpoint. Since cluster level 8.
@@ -97,7 +97,7 @@ public enum PeerReply: Hashable, Sendable {
     /// cannot list completely because a record is corrupt or writes are stalled. `resumeAfter` is the key up to which
     /// all keys were examined, or `nil` if no keys follow. `resumeAfter` may be greater than the last entry's key, and
     /// the page may have no entries.
-    case list([KeyRecord], resumeAfter: Key?, unavailable: [PartitionID])
+    case list([KeyRecord], resumeAfter: Key?, unavailable: [PartitionID], TrimmedParts = .init())
     /// An encoded watch checkpoint; empty if the node does not have the checkpoint.
     case cursor([UInt8])
     case replica(ReplicaReply)

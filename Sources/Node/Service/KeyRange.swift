@@ -1,10 +1,11 @@
 internal import KVNode
+internal import KVOperations
 internal import KVProtocols
 
 /// The keys from `start` up to, but not including, `end`, in byte order.
 ///
-/// The node that receives the client's request applies the range to the pages of keys that the leaders return, so other
-/// nodes need no support for ranges.
+/// The node that receives the client's request applies the range to the pages of keys that the leaders return, because
+/// older leaders do not support `ListTrimming.end`.
 package struct KeyRange: Sendable {
     package static let all = KeyRange(keyBeforeStart: nil, end: nil)
 
@@ -26,27 +27,18 @@ package struct KeyRange: Sendable {
                 throw ServiceError(.badParameter, "the \(name) of the range is invalid: \(error)")
             }
         }
-        self.init(keyBeforeStart: try bound(start, "start").flatMap(Self.predecessor), end: try bound(end, "end"))
+        self.init(keyBeforeStart: try bound(start, "start")?.predecessor, end: try bound(end, "end"))
     }
 
     /// Requests a page of keys from the node, and restricts it to the range.
     func page(for request: ListRequest, from node: any NodeService) async -> ListReply {
         var request: ListRequest = request
         if let keyBeforeStart { request.after = max(request.after ?? keyBeforeStart, keyBeforeStart) }
+        request.trimming.end = end
         var page: ListReply = await node.list(request)
         guard let end else { return page }
         page.entries.removeAll { $0.key >= end }
         if let pageEnd = page.resumeAfter, pageEnd >= end { page.resumeAfter = nil }
         return page
-    }
-
-    private static func predecessor(of key: Key) -> Key? {
-        var scalars: String.UnicodeScalarView = key.description.unicodeScalars
-        let last: UInt32 = scalars.removeLast().value
-        // A key cannot contain NUL, so a final U+0001 is dropped instead of decremented. Decrementing U+E000 gives a
-        // surrogate, so U+D7FF is used instead.
-        guard last > 1 else { return scalars.isEmpty ? nil : Key(unchecked: Array(String(scalars).utf8)) }
-        scalars.append(Unicode.Scalar(last - 1) ?? "\u{D7FF}")
-        return Listing.greatestKey(withPrefix: Array(String(scalars).utf8))
     }
 }

@@ -239,14 +239,15 @@ public final class KeyService: Sendable {
     /// - Returns: the progress, and any failure: a rejection if nothing was deleted, or the unknown outcome of a
     ///   delete.
     package func countOrDelete(
-        _ prefix: [UInt8], range: KeyRange = .all, after: Key?, pass: PrefixPass = .single, _ action: PrefixAction,
-        timeout: Int, as grant: Grant
+        _ prefix: [UInt8], range: KeyRange = .all, after: Key?, pass: PrefixPass = .single, partition: Int? = nil,
+        _ action: PrefixAction, timeout: Int, as grant: Grant
     ) async throws(ServiceError) -> (PrefixProgress, failure: Outcome?) {
         try rules.check(prefix: prefix, isWrite: action != .count, timeout: timeout, grant)
         let scan = PrefixScan(node: node, prefix: prefix, range: range, timeout: timeout, admittedBy: prefixScans)
         try await prefixScans.enter(as: grant)
         defer { prefixScans.leave(as: grant) }
-        return try await scan.run(from: PrefixProgress(after: after, pass: pass), deletes: action == .delete)
+        let start = PrefixProgress(after: after, pass: pass, partition: partition)
+        return try await scan.run(from: start, deletes: action == .delete)
     }
 
     /// One page of keys in byte order. It can be short or empty even though more keys follow.

@@ -1,4 +1,5 @@
 package import KVNode
+internal import KVOperations
 package import KVProtocols
 
 /// One page of a listing as the client receives it, collected from one or more of the node's pages.
@@ -26,7 +27,8 @@ package struct Listing: Sendable {
     private let pattern: KeyPattern?
     private let limit: Int
     private let prefix: [UInt8]
-    private let delimiter: [UInt8]?
+    /// Empty if keys are not grouped.
+    private let delimiter: [UInt8]
     private let previewBytes: Int?
     private var after: Key?
     private var hasMore = true
@@ -36,7 +38,7 @@ package struct Listing: Sendable {
 
     init(_ query: ListingQuery, from node: any NodeService) async {
         prefix = query.prefix
-        delimiter = query.delimiter
+        delimiter = query.delimiter ?? []
         previewBytes = query.previewBytes
         pattern = query.pattern
         limit = query.limit
@@ -44,10 +46,14 @@ package struct Listing: Sendable {
         after = query.after
         let deadline: ContinuousClock.Instant? = pattern == nil ? nil : .now + Self.searchTime
         for _ in 0..<Self.maximumNodePages {
-            let request = ListRequest(
+            var request = ListRequest(
                 prefix: prefix, after: after,
                 limit: pattern == nil ? limit - count : ServiceLimits.pageSizeRange.upperBound,
                 values: query.includesValues, localOnly: query.isLocal)
+            // A search needs all keys of a group, because any of them may match.
+            if pattern == nil { request.trimming.delimiter = delimiter }
+            // `truncate` looks at the byte after the preview.
+            request.trimming.valueBytes = previewBytes.map { $0 + 1 }
             add(await query.range.page(for: request, from: node))
             guard hasMore, count < limit, needsAnotherPage else { return }
             if let deadline, deadline <= .now { return }
@@ -78,7 +84,7 @@ package struct Listing: Sendable {
                     continue
                 }
             }
-            guard let group = group(of: entry.key) else {
+            guard let group = entry.key.group(delimiter: delimiter, prefixLength: prefix.count) else {
                 let bytes = min(entry.record.value?.count ?? 0, previewBytes ?? .max)
                 guard valueBytes + bytes <= ServiceLimits.maximumResponseValueBytes || entries.isEmpty else {
                     hasMore = true
@@ -91,7 +97,7 @@ package struct Listing: Sendable {
                 continue
             }
             if groups.last != group { groups.append(group) }
-            after = Listing.greatestKey(withPrefix: group)
+            after = Key.greatest(withPrefix: group)
             needsAnotherPage = true
         }
         // The next page begins after everything that was examined, not only after the last entry.
@@ -99,36 +105,12 @@ package struct Listing: Sendable {
     }
 
     private mutating func truncate(_ entry: ListReply.Entry) -> ListReply.Entry {
-        valueSizes.append(entry.record.value?.count ?? 0)
+        valueSizes.append(entry.valueSize ?? entry.record.value?.count ?? 0)
         guard let previewBytes, let value = entry.record.value, value.count > previewBytes else { return entry }
         // Avoids cutting inside a UTF-8 character, which has up to four bytes, so that truncated text stays valid.
         let end = (max(1, previewBytes - 3)...previewBytes).last { value[$0] & 0xC0 != 0x80 }
         var entry = entry
         entry.record.value = Array(value[..<(end ?? previewBytes)])
         return entry
-    }
-
-    /// The key's group: its bytes up to and including the first delimiter after the prefix.
-    private func group(of key: Key) -> [UInt8]? {
-        guard let delimiter, key.bytes.count >= prefix.count + delimiter.count else { return nil }
-        for start in prefix.count...(key.bytes.count - delimiter.count)
-        where key.bytes[start..<start + delimiter.count].elementsEqual(delimiter) {
-            return Array(key.bytes[..<(start + delimiter.count)])
-        }
-        return nil
-    }
-
-    /// The greatest key that starts with `group`, built by padding `group` with the greatest UTF-8 characters.
-    static func greatestKey(withPrefix group: [UInt8]) -> Key {
-        var bytes = group
-        while bytes.count < Key.maximumLength {
-            switch Key.maximumLength - bytes.count {
-            case 1: bytes.append(0x7F)
-            case 2: bytes.append(contentsOf: [0xDF, 0xBF])
-            case 3: bytes.append(contentsOf: [0xEF, 0xBF, 0xBF])
-            default: bytes.append(contentsOf: [0xF4, 0x8F, 0xBF, 0xBF])
-            }
-        }
-        return Key(unchecked: bytes)
     }
 }

@@ -14,18 +14,23 @@ package enum PrefixPass: UInt8, Sendable {
     case final = 2
 }
 
-extension ClusterLevel {
-    /// The first level at which all nodes understand a cursor with a `PrefixPass`.
-    static let prefixPasses: Int = 9
-}
-
 /// The result of one request that counts or deletes the keys with a prefix.
 package struct PrefixProgress: Hashable, Sendable {
     package var count = 0
     /// The key up to which all keys have been processed; `nil` if none have.
     package var after: Key?
     package var pass = PrefixPass.single
+    /// Set by a count that proceeds partition by partition. All partitions with lower indexes have been counted, and
+    /// `after` applies only to this one.
+    package var partition: Int?
     package var isComplete = false
+
+    /// Creates the position at which a request starts.
+    package init(after: Key? = nil, pass: PrefixPass = .single, partition: Int? = nil) {
+        self.after = after
+        self.pass = pass
+        self.partition = partition
+    }
 }
 
 /// Counts or deletes the keys with a prefix, page by page, for a fraction of the request's timeout.
@@ -71,6 +76,17 @@ struct PrefixScan: Sendable {
     func run(from start: PrefixProgress, deletes: Bool) async throws(ServiceError) -> (
         PrefixProgress, failure: Outcome?
     ) {
+        let isFresh: Bool = start == PrefixProgress()
+        if !deletes, isFresh || start.partition != nil, node.level >= ClusterLevel.trimmedListings,
+            let counter = node as? any KeyCounter
+        {
+            return (try await count(from: start, at: counter), nil)
+        }
+        guard start.partition == nil else {
+            throw deletes
+                ? ServiceError(.badParameter, "the cursor belongs to a count; start the delete without a cursor")
+                : ServiceError(.noMap, "this node has not learned of the cluster's upgrade yet; retry later")
+        }
         var firstIncomplete: IncompletePage?
         var (progress, failure) = try await runPasses(from: start, deletes: deletes, firstIncomplete: &firstIncomplete)
         guard let firstIncomplete, node.level < ClusterLevel.prefixPasses else { return (progress, failure) }
@@ -80,6 +96,40 @@ struct PrefixScan: Sendable {
         progress.pass = .single
         guard progress != start || failure != nil else { throw firstIncomplete.error }
         return (progress, failure)
+    }
+
+    /// Has the leaders count, so that no keys pass between nodes. Their counts can only be added if each of them
+    /// reaches the end of its partitions. So small partitions are counted many at a time, and large ones page by page.
+    private func count(from start: PrefixProgress, at node: any KeyCounter) async throws(ServiceError) -> PrefixProgress
+    {
+        let all: Range<Int> = Slot.partitions(matching: prefix, of: node.partitionCount)
+        var progress = PrefixProgress(after: start.after, partition: start.partition ?? all.lowerBound)
+        guard let first = progress.partition, all.contains(first) else {
+            throw ServiceError(.badParameter, "the cursor belongs to another count; start again without a cursor")
+        }
+        var (span, hasAdvanced): (Int, Bool) = (start.partition == nil ? all.count : 1, false)
+        while let next = progress.partition, !hasAdvanced || ContinuousClock.now < pageCutoff && !Task.isCancelled {
+            let partitions: Range<Int> = (next..<next + span).clamped(to: all)
+            var request = ListRequest(prefix: prefix, after: progress.after, limit: 1, values: false, localOnly: false)
+            (request.trimming.countsOnly, request.partitionRange) = (true, partitions)
+            let page: ListReply = await range.page(for: request, from: node)
+            guard page.incomplete.isEmpty else {
+                if hasAdvanced { break }
+                throw Self.unavailableError(page)
+            }
+            guard page.resumeAfter == nil || partitions.count == 1 else {
+                span = max(1, partitions.count / 8)
+                continue
+            }
+            (progress.count, progress.after, hasAdvanced) = (progress.count + page.keyCount, page.resumeAfter, true)
+            guard page.resumeAfter == nil else { continue }
+            progress.partition = partitions.upperBound < all.upperBound ? partitions.upperBound : nil
+            if request.after == nil, page.keyCount < ServiceLimits.pageSizeRange.upperBound {
+                span = 2 * partitions.count
+            }
+        }
+        progress.isComplete = progress.partition == nil
+        return progress
     }
 
     private func runPasses(

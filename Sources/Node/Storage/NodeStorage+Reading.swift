@@ -74,6 +74,14 @@ extension NodeStorage {
         try view.scanStepIfReady(request, readAhead: readAhead)
     }
 
+    /// Like `scanStepIfReady`, or like `scanStep` if `readAhead` is `nil`, but may omit tombstones that an earlier call
+    /// has returned.
+    package func listingStep(
+        _ request: ScanRequest, readAhead: Int?
+    ) throws(StorageError) -> (entries: [ScanPage.Entry], resumeAfter: Key?)? {
+        try view.listingStep(request, readAhead: readAhead)
+    }
+
     /// Returns the node's metadata value with this name, including changes that are not durable yet.
     public func nodeMetadata(_ name: String) throws(StorageError) -> [UInt8]? {
         try view.nodeMetadata(name)

@@ -11,8 +11,8 @@ extension PeerReader {
         guard let tag = PeerTag(rawValue: raw & ~PeerTag.sameHeaderFlag) else { throw .unknownTag(.message, raw) }
         switch tag {
         case _ where hasSameHeader: break
-        case .requestBackup, .requestVersionFloor: return try request(tag)
-        case .replyBackup: return try reply(tag)
+        case .requestBackup, .requestVersionFloor, .requestTrimmedList: return try request(tag)
+        case .replyBackup, .replyTrimmedList: return try reply(tag)
         case .requestSaveCursor, .requestCursor, .requestApplication: return try request(tag)
         case .replyCursor, .replyApplication: return try reply(tag)
         case .requestOperation, .requestList, .requestReplica, .requestWatch, .requestDetour: return try request(tag)
@@ -136,7 +136,7 @@ extension PeerReader {
             .journalQuery, .journalLastKnownMark, .journalReached,
             .requestBackup, .replyBackup, .requestVersionFloor,
             .register, .promisedRegister, .requestOperation, .requestList, .requestReplica, .requestWatch,
-            .requestDetour, .replyOutcome, .replyList,
+            .requestDetour, .replyOutcome, .replyList, .requestTrimmedList, .replyTrimmedList,
             .replyReplica, .replyChanges, .replyChangesWithTransactions:
             throw .unknownTag(.message, tag.rawValue)
         }

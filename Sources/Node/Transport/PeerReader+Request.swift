@@ -15,13 +15,14 @@ extension PeerReader {
                 tag == .requestDetour
                     ? .detour(partition, operation, timeoutMilliseconds: timeout)
                     : .operation(partition, operation, timeoutMilliseconds: timeout))
-        case .requestList:
+        case .requestList, .requestTrimmedList:
             let partitions = try partitions()
             let prefix = try bytes(try readCount(minimumBytesEach: 1))
             let after = try optionalKey()
-            let limit = try number(UInt32.self)
+            let (limit, values) = (try number(UInt32.self), try flag())
+            let trimming: ListTrimming = tag == .requestList ? ListTrimming() : try trimming()
             return .request(
-                id: id, .list(partitions, prefix: prefix, after: after, limit: limit, values: try flag()))
+                id: id, .list(partitions, prefix: prefix, after: after, limit: limit, values: values, trimming))
         case .requestBackup:
             return .request(id: id, .backup(PartitionID(try number(UInt16.self)), try backupRequest()))
         case .requestVersionFloor:
@@ -52,7 +53,7 @@ extension PeerReader {
         let id = try number(UInt64.self)
         switch tag {
         case .replyOutcome: return .reply(id: id, .outcome(try outcome()))
-        case .replyList: return .reply(id: id, try list())
+        case .replyList, .replyTrimmedList: return .reply(id: id, try list(isTrimmed: tag == .replyTrimmedList))
         case .replyBackup: return .reply(id: id, .backup(try backupReply()))
         case .replyApplication: return .reply(id: id, .application(try bytes(try readCount(minimumBytesEach: 1))))
         case .replyCursor: return .reply(id: id, .cursor(try bytes(try readCount(minimumBytesEach: 1))))
@@ -65,10 +66,30 @@ extension PeerReader {
 
     /// Reads a page of a listing. The records are not verified, because a listing may omit their values, which the
     /// checksums cover.
-    private mutating func list() throws(PeerCodecError) -> PeerReply {
+    private mutating func list(isTrimmed: Bool) throws(PeerCodecError) -> PeerReply {
         let resumeAfter = try optionalKey()
         let unavailable = try partitions()
-        return .list(try records(), resumeAfter: resumeAfter, unavailable: unavailable)
+        let entries: [KeyRecord] = try records()
+        var trimmed = TrimmedParts()
+        if isTrimmed {
+            trimmed.keyCount = Int(try number(UInt32.self))
+            for _ in 0..<(try readCount(minimumBytesEach: 4)) {
+                trimmed.valueSizes.append(Int(try number(UInt32.self)))
+            }
+            guard trimmed.valueSizes.isEmpty || trimmed.valueSizes.count == entries.count else {
+                throw .malformed(.message)
+            }
+        }
+        return .list(entries, resumeAfter: resumeAfter, unavailable: unavailable, trimmed)
+    }
+
+    private mutating func trimming() throws(PeerCodecError) -> ListTrimming {
+        var trimming = ListTrimming()
+        trimming.delimiter = try bytes(try readCount(minimumBytesEach: 1))
+        trimming.end = try optionalKey()
+        trimming.valueBytes = try flag() ? Int(try number(UInt32.self)) : nil
+        trimming.countsOnly = try flag()
+        return trimming
     }
 
     /// Reads the reply to a watch poll.

@@ -18,8 +18,9 @@ extension PeerSink {
             put(partition.rawValue)
             put(timeoutMilliseconds)
             put(operation)
-        case .list(let partitions, let prefix, let after, let limit, let values):
-            put(PeerTag.requestList.rawValue)
+        case .list(let partitions, let prefix, let after, let limit, let values, let trimming):
+            let isTrimmed: Bool = trimming != ListTrimming()
+            put((isTrimmed ? PeerTag.requestTrimmedList : .requestList).rawValue)
             put(id)
             put(partitions)
             put(count: prefix.count)
@@ -27,6 +28,7 @@ extension PeerSink {
             put(after)
             put(limit)
             put(values)
+            if isTrimmed { put(trimming) }
         case .backup(let partition, let request):
             put(PeerTag.requestBackup.rawValue)
             put(id)
@@ -76,12 +78,14 @@ extension PeerSink {
             put(PeerTag.replyOutcome.rawValue)
             put(id)
             put(outcome)
-        case .list(let entries, let resumeAfter, let unavailable):
-            put(PeerTag.replyList.rawValue)
+        case .list(let entries, let resumeAfter, let unavailable, let trimmed):
+            let isTrimmed: Bool = trimmed != TrimmedParts()
+            put((isTrimmed ? PeerTag.replyTrimmedList : .replyList).rawValue)
             put(id)
             put(resumeAfter)
             put(unavailable)
             put(entries)
+            if isTrimmed { put(trimmed) }
         case .backup(let reply):
             put(PeerTag.replyBackup.rawValue)
             put(id)
@@ -114,6 +118,21 @@ extension PeerSink {
                 if hasTransactions { put(entry.transaction) }
             }
         }
+    }
+
+    private mutating func put(_ trimming: ListTrimming) {
+        put(count: trimming.delimiter.count)
+        put(trimming.delimiter)
+        put(trimming.end)
+        put(trimming.valueBytes != nil)
+        if let length = trimming.valueBytes { put(UInt32(clamping: length)) }
+        put(trimming.countsOnly)
+    }
+
+    private mutating func put(_ trimmed: TrimmedParts) {
+        put(UInt32(clamping: trimmed.keyCount))
+        put(count: trimmed.valueSizes.count)
+        for size in trimmed.valueSizes { put(UInt32(clamping: size)) }
     }
 
     private mutating func put(_ partitions: [PartitionID]) {

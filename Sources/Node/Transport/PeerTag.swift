@@ -68,6 +68,9 @@ enum PeerTag: UInt8 {
     case journalQuery = 86
     case journalLastKnownMark = 87
     case journalReached = 88
+    // Since cluster level 11: `requestList` followed by a `ListTrimming`, and `replyList` followed by `TrimmedParts`.
+    case requestTrimmedList = 89
+    case replyTrimmedList = 90
 
     /// A flag in the tag of a message whose partition and header equal those of the previous message in the frame.
     static let sameHeaderFlag: UInt8 = 0x80

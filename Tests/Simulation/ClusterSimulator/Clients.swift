@@ -39,7 +39,7 @@ final class Clients: @unchecked Sendable {
         guard let process = host.process else { return }
         let partition = time.random.pick(scenario.partitionIDs)
         let leader = process.core.operations.leader(of: partition)
-        switch (time.random.below(12), leader) {
+        switch (scenario.profile == .listings && time.random.chance(0.2) ? 0 : time.random.below(12), leader) {
         case (0, let leader?): list(at: leader, through: process)
         case (1, let leader?): watch(partition, at: leader, through: process)
         case (2, let leader?):
@@ -191,19 +191,28 @@ final class Clients: @unchecked Sendable {
             })
     }
 
-    /// A page counts as a get of every key in its range.
+    /// A page counts as a get of every key in its range, except for the keys from the first live one of each group.
     private func list(at leader: NodeID, through process: NodeProcess) {
         let after = time.random.chance(0.6) ? nil : time.random.pick(scenario.keys)
         let (invoked, wallTime) = (time.now, time.wallMilliseconds)
+        var trimming = ListTrimming()
+        if scenario.profile == .listings, time.random.chance(0.3) { trimming.delimiter = Array("/".utf8) }
+        let limit: UInt32 = time.random.pick(scenario.profile == .listings ? [1, 3, 100] : [3, 100])
         let request = PeerRequest.list(
-            scenario.partitionIDs, prefix: [], after: after, limit: time.random.pick([3, 100]), values: true)
-        sendRequest(request, at: leader, through: process) { [unowned self] reply in
-            guard case .list(let entries, let resumeAfter, let unavailable) = reply else {
+            scenario.partitionIDs, prefix: [], after: after, limit: limit, values: true, trimming)
+        sendRequest(request, at: leader, through: process) { [unowned self, trimming] reply in
+            guard case .list(let entries, let resumeAfter, let unavailable, _) = reply else {
                 return time.fail(.outcomes, "a listing got the response \(reply)")
             }
             if !entries.isEmpty { time.count(.listings) }
+            let groups = entries.compactMap { entry in
+                entry.key.group(delimiter: trimming.delimiter, prefixLength: 0).map { (prefix: $0, first: entry.key) }
+            }
+            if !groups.isEmpty { time.count(.listedGroups, groups.count) }
             for key in scenario.keys where !unavailable.contains(key.partition(of: scenario.partitions)) {
-                guard after.map({ $0 < key }) ?? true, key <= resumeAfter ?? key else { continue }
+                guard after.map({ $0 < key }) ?? true, key <= resumeAfter ?? key,
+                    !groups.contains(where: { key.hasPrefix($0.prefix) && $0.first <= key })
+                else { continue }
                 lastID += 1
                 calls.append(Call(id: lastID, operation: .get(key), wallTime: wallTime, invoked: invoked))
                 time.trace("client #\(lastID) is part of a listing by \(leader)")

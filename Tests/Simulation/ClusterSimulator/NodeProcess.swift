@@ -1,8 +1,10 @@
 import KVProtocols
 import KVReplication
 import KVPeers
+import Synchronization
 
 @testable import KVNode
+@testable import KVSimulatedStorage
 @testable import KVSimulator
 @testable import KVStorage
 
@@ -137,6 +139,7 @@ final class NodeProcess: @unchecked Sendable {
         drive.updateFreeSpace()
         endpoint.blockedUntil = time.now + drive.measuring { core.turn(batch) }
         for text in core.checkInvariants() { time.fail(.invariants, "\(name): \(text)") }
+        checkTombstoneRuns()
         if core.integrityChecker.quarantineCount > 0, !drive.wasCorrupted {
             time.fail(.digests, "\(name) quarantined a replica although its backend is intact")
         }
@@ -148,6 +151,25 @@ final class NodeProcess: @unchecked Sendable {
         while scheduledReads < storage.prefetcher.pool?.queuedCount ?? 0 {
             scheduledReads += 1
             after(readerDelay(), read)
+        }
+    }
+
+    /// Compares the cache with a plain scan, which bypasses the simulated disk so that it changes no timing.
+    private func checkTombstoneRuns() {
+        let view = storage.view
+        for (index, runs) in view.tombstoneRuns.runs.enumerated() where !runs.isEmpty && !drive.wasCorrupted {
+            let partition = PartitionID(UInt16(index))
+            let isWiped = view.active.partitions[index].isWiped || view.flushing.partitions[index].isWiped
+            let stored = isWiped ? [:] : drive.backend.state.withLock { $0.content.records[partition] ?? [:] }
+            let entries = StorageView.merge(
+                view.unflushedEntries(ScanRequest(partition: partition, limit: .max)),
+                over: stored.sorted { $0.key < $1.key }.map { ScanPage.Entry(key: $0.key, record: $0.value) },
+                values: false)
+            for entry in entries where entry.record?.isTombstone == false {
+                guard runs.contains(where: { $0.after < entry.key && entry.key <= $0.through }) else { continue }
+                time.fail(.invariants, "\(name) would skip the value of \(entry.key) as a tombstone")
+            }
+            time.count(.tombstoneRuns)
         }
     }
 

@@ -46,6 +46,8 @@ enum ClusterProfile: String, CaseIterable {
     case partial, embeddedPartial
     /// Clients also renew keys and keep their expiry, and `HubWatchers` must receive their writes.
     case watches
+    /// Mostly deletes and listings, on nodes whose timeouts differ. Known runs of tombstones must hold no value.
+    case listings
 
     var hasControlPorts: Bool {
         Self.allCases.drop { $0 != .embedded }.prefix { $0 != .rollback }.contains(self)
@@ -81,6 +83,7 @@ enum ClusterProfile: String, CaseIterable {
                 .controllerCrash,
             ]
         case .watches: [.linkReset, .gracefulRestart, .drain, .isolation, .oneWayPartition, .crash, .slowWrites]
+        case .listings: [.crash, .crash, .isolation, .powerCut, .drain, .wipe, .slowReads]
         case .zones: [.zoneOutage, .zoneOutage, .crash, .drain, .wipe]
         case .redisFailovers: [.crash, .powerCut, .gracefulRestart, .isolation, .oneWayPartition, .linkReset]
         case .redisEvents: Self.redisFailovers.faults + [.slowReads, .slowWrites, .hungWrites]
@@ -141,7 +144,9 @@ struct Scenario {
         ]
         names = (1...random.pick(sizes[profile] ?? [3, 3, 4, 4, 5])).map { "n\($0)" }
         partitions = random.pick([1, 2, 2, 4])
-        keys = (0..<random.pick([6, 10, 16])).map { Key(unchecked: Array("k\($0)".utf8)) }.sorted()
+        keys = (0..<random.pick(profile == .listings ? [16, 32] : [6, 10, 16])).map {
+            Key(unchecked: Array((profile == .listings ? "k\($0 / 5)/\($0)" : "k\($0)").utf8))
+        }.sorted()
         faults =
             [.swarm, .embedded, .redis, .lax, .laxRedis].contains(profile)
             ? Array(random.shuffled(profile.faults).prefix(7))

@@ -18,6 +18,9 @@ struct Workload {
     func operation(id: UInt64) -> Operation {
         let (key, value) = (time.random.pick(scenario.keys), Array("\(id * 1_000)".utf8))
         if scenario.profile == .watches, time.random.chance(0.4) { return expiryOperation(value: value) }
+        if scenario.profile == .listings, time.random.chance(0.8) {
+            return time.random.chance(0.3) ? .put(key, value: value, expiresAt: 0, .none) : .delete(key, .none)
+        }
         let unchanged = versions[key].map { Condition.version([$0]) } ?? .absent
         switch time.random.pick(weights: [7, 4, 2, 2, 3, 1, 3]) {
         case 0: return .get(key)

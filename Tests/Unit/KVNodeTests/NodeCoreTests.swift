@@ -238,7 +238,7 @@ import Testing
                 replies.withLock { $0.append(reply) }
             }
             turn { replies.withLock { $0.isEmpty } }
-            guard case .list(let entries, _, let unavailable)?? = replies.withLock({ $0.first }) else {
+            guard case .list(let entries, _, let unavailable, _)?? = replies.withLock({ $0.first }) else {
                 Issue.record("no page")
                 return
             }
@@ -323,6 +323,82 @@ import Testing
             #expect(core.inbox.misplacedCount == 1)
             let stored = try core.context.storage.read(partition, own)
             #expect(stored == record(own, [1]))
+        }
+    }
+
+    private func page(_ request: ListRequest, _ core: NodeCore) -> PageMerge {
+        PageMerge(
+            request.partitions(of: Self.partitions), request, storage: core.context.storage, wallTime: 0, mayBlock: true
+        )
+    }
+
+    private func store(_ name: String, _ value: [UInt8]?, _ core: NodeCore) throws -> Key {
+        let key = try Key(name)
+        let partition = key.partition(of: Self.partitions)
+        let old = try core.context.storage.version(partition, key)
+        core.context.storage.put(partition, key, record(key, value), replacing: old)
+        return key
+    }
+
+    @Test func `a repeated listing passes over known tombstones, but not over a value among them`() throws {
+        try withCore { core, _, _ in
+            for number in 10_000..<20_000 { _ = try store("q/\(number)", nil, core) }
+            let last = try store("q/z", [1], core)
+            let head = ListRequest(prefix: Array("q/".utf8), after: nil, limit: 1, values: false, localOnly: true)
+            var rest = head
+            while case let next = page(rest, core), next.entries.isEmpty, let end = next.resumeAfter {
+                rest.after = end
+            }
+            #expect(rest.after != nil, "the first listing needs several pages")
+            #expect(page(head, core).entries.map(\.key) == [last])
+            for number in [19_000, 15_000, 10_500] {
+                let revived = try store("q/\(number)", [1], core)
+                #expect(page(head, core).entries.map(\.key) == [revived])
+            }
+        }
+    }
+
+    @Test func `one page has the directories of many more keys than it may examine`() throws {
+        try withCore { core, _, _ in
+            for number in 0..<10_000 { _ = try store("d\(number / 1_000)/\(number)", [1], core) }
+            var request = ListRequest(prefix: [], after: nil, limit: 100, values: true, localOnly: true)
+            request.trimming.delimiter = Array("/".utf8)
+            let found = page(request, core)
+            #expect(found.entries.map(\.key.description) == (0..<10).map { "d\($0)/\($0 * 1_000)" })
+            #expect(found.resumeAfter == nil)
+        }
+    }
+
+    @Test(arguments: 0..<8 as Range<UInt64>) func `pages agree with a plain list of the keys`(seed: UInt64) throws {
+        var random = SplitMix64(seed: seed)
+        let names = (0..<400).map { "\(["a", "b/", "é"][$0 % 3])\($0 / 40)\($0 % 7 == 0 ? "-" : "/")\($0)" }.sorted()
+        try withCore { core, _, _ in
+            var live: Set<Key> = []
+            for round in 0..<60 {
+                let start = Int.random(in: names.indices, using: &random)
+                for name in round == 0 ? names[...] : names[start...].prefix(.random(in: 1...150, using: &random)) {
+                    let isLive = Int.random(in: 0..<40, using: &random) == 0
+                    let key = try store(name, isLive ? [1] : nil, core)
+                    if isLive { live.insert(key) } else { live.remove(key) }
+                }
+                var request = ListRequest(
+                    prefix: Array(["", "a", "b/", "b/3"].randomElement(using: &random)!.utf8), after: nil,
+                    limit: [1, 2, 100].randomElement(using: &random)!, values: false, localOnly: true)
+                if Bool.random(using: &random) { request.trimming.delimiter = Array("/".utf8) }
+                if Bool.random(using: &random) { request.trimming.end = try Key(names.randomElement(using: &random)!) }
+                var groups: Set<[UInt8]> = []
+                let expected = live.sorted().filter { key in
+                    let group = key.group(delimiter: request.trimming.delimiter, prefixLength: request.prefix.count)
+                    return key.hasPrefix(request.prefix) && key < request.trimming.end ?? .last
+                        && group.map { groups.insert($0).inserted } ?? true
+                }
+                var found: [Key] = []
+                repeat {
+                    let next = page(request, core)
+                    (found, request.after) = (found + next.entries.map(\.key), next.resumeAfter)
+                } while request.after != nil
+                #expect(found == expected, "round \(round)")
+            }
         }
     }
 

@@ -15,7 +15,24 @@ struct RandomMessages {
     }
 
     /// One message of each case, with random variants of its content.
-    mutating func everyCase() -> [PeerMessage] { basicCases() + (level >= 8 ? backupMessages() + watchCases() : []) }
+    mutating func everyCase() -> [PeerMessage] {
+        basicCases() + (level >= 8 ? backupMessages() + watchCases() : [])
+            + (level >= ClusterLevel.trimmedListings ? trimmedListings() : [])
+    }
+
+    private mutating func trimmedListings() -> [PeerMessage] {
+        var trimming = ListTrimming()
+        (trimming.delimiter, trimming.end, trimming.countsOnly) = (bytes(4) + [47], flag() ? key() : nil, flag())
+        trimming.valueBytes = flag() ? number(below: 5_000) : nil
+        let entries = records()
+        let sizes = flag() ? entries.map { _ in number(below: 9_000) } : []
+        let trimmed = TrimmedParts(valueSizes: sizes, keyCount: 1 + number(below: 4_096))
+        return [
+            .request(
+                id: word(), .list([partition()], prefix: bytes(20), after: key(), limit: 7, values: flag(), trimming)),
+            .reply(id: word(), .list(entries, resumeAfter: flag() ? key() : nil, unavailable: [partition()], trimmed)),
+        ]
+    }
 
     private mutating func watchCases() -> [PeerMessage] {
         let key = key()

@@ -44,7 +44,7 @@ extension LocalConnection {
                 service throws(ServiceError) in
                 try await service.countOrDelete(
                     Array(keys.prefix.utf8), range: KeyRange(keys), after: last?.after, pass: last?.pass ?? .single,
-                    deletes ? .delete : .count,
+                    partition: last?.partition, deletes ? .delete : .count,
                     timeout: attempt.nodeTimeoutMilliseconds, as: Self.hostGrant)
             }
             if let failure { throw StoreError(StatusMapping.problem(ofPrefixOperation: failure), isWrite: deletes) }

@@ -44,6 +44,32 @@ final class PeerRequests {
         peers.post(.request(id: id, request), to: node)
     }
 
+    /// Sends one request to each node that leads some of the partitions, and calls `completion` when all have replied
+    /// or timed out. Partitions without a known leader get a `LeaderReply` without a leader.
+    func sendToLeaders(
+        of partitions: [PartitionID], deadline: UInt64, _ request: ([PartitionID]) -> PeerRequest,
+        completion: @escaping @Sendable ([LeaderReply]) -> Void
+    ) {
+        var groups: [LeaderReply] = []
+        for partition in partitions {
+            let leader: NodeID? = operations.leader(of: partition)
+            if let index = groups.firstIndex(where: { $0.leader == leader }) {
+                groups[index].partitions.append(partition)
+            } else {
+                groups.append(LeaderReply(leader: leader, partitions: [partition]))
+            }
+        }
+        guard !groups.isEmpty else { return completion([]) }
+        let collector = LeaderReplyCollector(expecting: groups.count, completion)
+        for group in groups {
+            guard let leader = group.leader else {
+                collector.add(nil, for: group)
+                continue
+            }
+            sendRequest(leader, request(group.partitions), deadline: deadline) { collector.add($0, for: group) }
+        }
+    }
+
     /// Saves a watch checkpoint on this node and on the next two connected nodes in ID order, because the watch may
     /// resume on another node. `cursor` is the checkpoint's content (the watch's encoded position), and `checkpoint` is
     /// its ID.
@@ -137,9 +163,10 @@ final class PeerRequests {
         switch request {
         case .operation, .detour, .application:
             completion(nil)  // Only the router and `ApplicationCalls` send these.
-        case .list(let partitions, let prefix, let after, let limit, let values):
-            let request = ListRequest(
-                prefix: prefix, after: after, limit: min(max(Int(limit), 1), 1_000), values: values, localOnly: false)
+        case .list(let partitions, let prefix, let after, let limit, let values, let trimming):
+            let limit: Int = trimming.countsOnly ? PageLimits.maximumExaminedEntries : min(max(Int(limit), 1), 1_000)
+            var request = ListRequest(prefix: prefix, after: after, limit: limit, values: values, localOnly: false)
+            request.trimming = trimming
             reads.listAsLeader(partitions, request, deadline: deadline, completion: completion)
         case .saveCursor:
             completion(nil)  // Only `saveCheckpoint` sends this request.

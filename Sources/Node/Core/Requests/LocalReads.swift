@@ -32,6 +32,7 @@ final class LocalReads {
     /// are already waiting, or if it has reached `maximumAttempts` attempts.
     private static let maximumWaiting = 1_024
     private static let maximumAttempts = 64
+    private static let maximumSeekingAttempts: Int = 8
 
     /// Once a turn of the event loop has taken this long, further page requests wait for the next turn, so that
     /// heartbeats can be handled between pages.
@@ -46,7 +47,7 @@ final class LocalReads {
     private var postponedPageRequests: [Job] = []
     /// The page requests that this node has received as a leader in the current turn.
     private var newPageRequests: [Job] = []
-    private var barriers = PageBarriers()
+    private var barriers: PageBarriers
     /// When the last turn that scanned a page began.
     private var lastPageTurnAt: UInt64?
 
@@ -55,6 +56,7 @@ final class LocalReads {
         self.replicas = replicas
         self.operations = operations
         self.integrityChecker = integrityChecker
+        barriers = PageBarriers(partitionCount: context.settings.partitions)
     }
 
     func read(_ partition: PartitionID, _ key: Key, completion: @escaping (Result<Record?, StorageError>) -> Void) {
@@ -197,22 +199,33 @@ final class LocalReads {
             guard let page = scan(partition, request, wallTime: wallTime, mayBlock: mayBlock) else { break }
             return completion(.success(Self.keys(of: page)))
         case .localPage(let request, let completion):
-            let localPartitions = replicas.all.filter { $0.machine.isMember }.map(\.partition)
-            guard let page = merge(localPartitions, request, wallTime: context.wallTime, mayBlock: mayBlock) else {
-                break
+            let local = request.partitions(of: context.settings.partitions).filter {
+                replicas[$0]?.machine.isMember == true
             }
+            guard let page = merge(local, request, attempt: attempt, mayBlock: mayBlock) else { break }
             let entries = page.entries.map { ListReply.Entry(key: $0.key, record: $0.record) }
             return completion(
                 ListReply(entries: entries, resumeAfter: page.resumeAfter, incomplete: page.incompletePartitions))
         case .leaderPage(let partitions, let request, let deadline, let completion):
             guard attempt == 1 || context.now < deadline else { return completion(nil) }
             let led = partitions.filter { replicas[$0]?.machine.isLeading == true }
-            guard let page = merge(led, request, wallTime: context.wallTime, mayBlock: mayBlock) else { break }
-            let unavailable = Set(partitions).subtracting(led).union(
-                operations.partitions(withWritesThatMayRenew: page.expired))
+            guard let page = merge(led, request, attempt: attempt, mayBlock: mayBlock) else { break }
+            var unavailable = operations.partitions(withWritesThatMayRenew: page.expired)
+            if led.count < partitions.count { unavailable.formUnion(Set(partitions).subtracting(led)) }
             return barriers.add(page, of: led, unavailable: unavailable, deadline: deadline, completion: completion)
         }
         waiting.append((job, attempt, context.prefetcher.takeMisses()))
+    }
+
+    /// Builds the page of a page request. Each group of a listing with a delimiter may need another round of
+    /// prefetches, so after `maximumSeekingAttempts` each further attempt halves the page.
+    private func merge(_ partitions: [PartitionID], _ request: ListRequest, attempt: Int, mayBlock: Bool) -> PageMerge?
+    {
+        var request: ListRequest = request
+        if !request.trimming.delimiter.isEmpty, attempt > Self.maximumSeekingAttempts {
+            request.limit = max(1, request.limit >> (attempt - Self.maximumSeekingAttempts))
+        }
+        return merge(partitions, request, wallTime: context.wallTime, mayBlock: mayBlock)
     }
 
     /// Scans the partitions and merges their keys into one page. Returns `nil` if prefetches have to finish first.

@@ -10,7 +10,10 @@ struct PageBarriers {
     /// space for. The timeout is short because a prefix delete, which frees space, still needs the page.
     private static let fullDiskTimeoutMilliseconds: UInt64 = 500
 
+    private let partitionCount: Int
     private var groups: [BarrierGroup] = []
+
+    init(partitionCount: Int) { self.partitionCount = partitionCount }
 
     /// Holds a page back until the barriers of `partitions` have finished. The response reports as unavailable the
     /// partitions in `unavailable`, those that the page could not read completely, and those whose barrier failed.
@@ -21,14 +24,9 @@ struct PageBarriers {
         let group: BarrierGroup = groups.first { $0.partitions == partitions } ?? BarrierGroup(partitions)
         if group.pageCompletions.isEmpty { groups.append(group) }
         group.deadline = min(group.deadline, deadline)
-        // The page may contain uncommitted records of the partitions in `unavailable`. The node that requested the page
-        // removes those records.
-        group.pageCompletions.append {
-            [
-                entries = page.entries, resumeAfter = page.resumeAfter,
-                unavailable = unavailable.union(page.incompletePartitions)
-            ] in
-            completion(.list(entries, resumeAfter: resumeAfter, unavailable: unavailable.union($0).sorted()))
+        group.pageCompletions.append { [partitionCount] failed in
+            let unavailable: Set<PartitionID> = unavailable.union(page.incompletePartitions + failed)
+            completion(page.reply(unavailable: unavailable, partitionCount: partitionCount))
         }
     }
 

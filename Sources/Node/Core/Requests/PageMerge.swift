@@ -1,28 +1,17 @@
 import KVProtocols
+import KVReplication
 import KVStorage
+import KVPeers
 
 /// One page of live keys from several partitions, in key order.
 ///
-/// The merge reads a few entries of each partition at a time, so that the cost is proportional to the page's limit, and
-/// reads values only for the entries that it returns. The page ends early when it has enough bytes or has skipped many
-/// deleted or corrupt records, because the node's other work waits for the merge.
+/// Values are read only for the entries that are returned. The page ends early when it has enough bytes or has skipped
+/// many deleted or corrupt records, because the node's other work waits for the merge.
 struct PageMerge {
-    private struct Cursor {
-        let partition: PartitionID
-        var after: Key?
-        var isFullyScanned = false
-        var buffered: ArraySlice<ScanPage.Entry> = []
-    }
-
     private let request: ListRequest
     private let storage: NodeStorage
     private let mayBlock: Bool
-    private let entriesPerScan: Int
-    private var cursors: [Cursor]
     private var uncachedValueCount = 0
-    /// The number of skipped keys whose purge has not been flushed. Scans omit such keys but still have to read them,
-    /// so they count towards the limit on examined entries.
-    private var purgedKeyCount: Int = 0
 
     private(set) var entries: [KeyRecord] = []
     /// The keys that were omitted because they have expired, with their expiry times in milliseconds since 1970.
@@ -44,83 +33,69 @@ struct PageMerge {
         self.request = request
         self.storage = storage
         self.mayBlock = mayBlock
-        entriesPerScan = min(64, request.limit * 2 / max(1, partitions.count) + 4)
-        cursors = partitions.map { Cursor(partition: $0, after: request.after) }
-        merge(wallTime: wallTime, maximumEntries: maximumEntries)
+        var scan = MergedScan(partitions, request, storage: storage, mayBlock: mayBlock)
+        merge(&scan, wallTime: wallTime, maximumEntries: maximumEntries)
+        for (partition, error) in scan.failures { recordFailure(partition, nil, error) }
     }
 
-    private mutating func merge(wallTime: UInt64, maximumEntries: Int) {
+    /// The reply to the node that requested the page.
+    /// - Parameter unavailable: the partitions whose entries may be uncommitted. The recipient removes those entries.
+    func reply(unavailable: Set<PartitionID>, partitionCount: Int) -> PeerReply {
+        var (sent, trimmed): ([KeyRecord], TrimmedParts) = (entries, TrimmedParts())
+        if request.trimming.countsOnly {
+            trimmed.keyCount = entries.count {
+                unavailable.isEmpty || !unavailable.contains($0.key.partition(of: partitionCount))
+            }
+            sent = []
+        } else if let length = request.trimming.valueBytes {
+            trimmed.valueSizes = entries.map { $0.record.value?.count ?? 0 }
+            for index in sent.indices {
+                sent[index].record.value = sent[index].record.value.map { Array($0.prefix(length)) }
+            }
+        }
+        return .list(sent, resumeAfter: resumeAfter, unavailable: unavailable.sorted(), trimmed)
+    }
+
+    private mutating func merge(_ scan: inout MergedScan, wallTime: UInt64, maximumEntries: Int) {
         var valueBytes = 0
-        for examined in 0..<maximumEntries {
-            guard examined == 0 || examined + purgedKeyCount < maximumEntries else { break }
-            guard entries.count + uncachedValueCount < request.limit,
-                corruptRecords.count < PageLimits.maximumCorruptRecords,
-                // The sizes of values that missed the cache are unknown, so limit their number: many of them might not
-                // fit into the page.
-                uncachedValueCount < max(8, 2 * entries.count), fillCursors(), let (partition, entry) = popSmallest()
-            else { break }
-            if let found = entry.record {
-                let isLive = !found.isTombstone && (found.expiresAt == 0 || found.expiresAt > wallTime)
-                if !isLive, !found.isTombstone { expired[entry.key] = found.expiresAt }
-                if isLive, !entry.key.isProbe, let record = request.values ? readRecord(partition, entry.key) : found {
+        while scan.examinedCount < maximumEntries, entries.count + uncachedValueCount < request.limit,
+            corruptRecords.count < PageLimits.maximumCorruptRecords,
+            // The sizes of values that missed the cache are unknown, so limit their number: many of them might not fit
+            // into the page.
+            uncachedValueCount < max(8, 2 * entries.count), let (partition, entry) = scan.next()
+        {
+            if let end = request.trimming.end, entry.key >= end { return resumeAfter = nil }
+            var reached: Key = entry.key
+            if let header = liveHeader(of: entry, in: partition, wallTime: wallTime) {
+                if let group = entry.key.group(
+                    delimiter: request.trimming.delimiter, prefixLength: request.prefix.count)
+                {
+                    entries.append(KeyRecord(key: entry.key, record: header))
+                    reached = max(reached, Key.greatest(withPrefix: group))
+                    scan.skip(through: reached)
+                } else if let record = request.values ? readRecord(partition, entry.key) : header {
                     valueBytes += record.value?.count ?? 0
                     if valueBytes > PageLimits.maximumValueBytes, !entries.isEmpty { return }
                     entries.append(KeyRecord(key: entry.key, record: record))
                 }
-            } else {
-                recordFailure(partition, entry.key, StorageError(.damaged, "a listing found a corrupt record"))
             }
-            resumeAfter = entry.key
+            resumeAfter = reached
         }
-        if cursors.allSatisfy({ $0.buffered.isEmpty && $0.isFullyScanned }) { resumeAfter = nil }
+        if scan.isAtEnd { resumeAfter = nil }
     }
 
-    private mutating func popSmallest() -> (PartitionID, ScanPage.Entry)? {
-        var smallest: (index: Int, key: Key)?
-        for index in cursors.indices {
-            guard let key = cursors[index].buffered.first?.key, smallest.map({ key < $0.key }) ?? true else { continue }
-            smallest = (index, key)
+    /// The entry's record without its value; `nil` if the listing must omit the key.
+    private mutating func liveHeader(of entry: ScanPage.Entry, in partition: PartitionID, wallTime: UInt64) -> Record? {
+        guard let header = entry.record else {
+            recordFailure(partition, entry.key, StorageError(.damaged, "a listing found a corrupt record"))
+            return nil
         }
-        guard let index = smallest?.index else { return nil }
-        return (cursors[index].partition, cursors[index].buffered.removeFirst())
-    }
-
-    /// Refills every cursor that has no buffered entries. Returns `false` if some entries are still being prefetched.
-    private mutating func fillCursors() -> Bool {
-        var isReady = true
-        for index in cursors.indices where cursors[index].buffered.isEmpty && !cursors[index].isFullyScanned {
-            guard let (entries, resumeAfter) = scanNextEntries(of: cursors[index]) else {
-                isReady = false
-                continue
-            }
-            (cursors[index].buffered, cursors[index].after, cursors[index].isFullyScanned) = (
-                entries[...], resumeAfter, resumeAfter == nil
-            )
-            guard let resumeAfter else { continue }
-            purgedKeyCount += max(0, entriesPerScan - entries.count)
-            // All scanned keys were purged. A placeholder tombstone for the last of them lets the page end at that key.
-            if entries.isEmpty {
-                cursors[index].buffered = [
-                    .init(key: resumeAfter, record: Record(key: resumeAfter, version: .zero, value: nil))
-                ]
-            }
+        guard !header.isTombstone else { return nil }
+        guard header.expiresAt == 0 || header.expiresAt > wallTime else {
+            expired[entry.key] = header.expiresAt
+            return nil
         }
-        return isReady
-    }
-
-    private mutating func scanNextEntries(of cursor: Cursor) -> (entries: [ScanPage.Entry], resumeAfter: Key?)? {
-        let scan = ScanRequest(
-            partition: cursor.partition, after: cursor.after, prefix: request.prefix, limit: entriesPerScan,
-            values: false)
-        // Each cache miss restarts the merge, so a partition that needs a second scan reads far ahead.
-        let readAhead = cursor.after == request.after ? 2 * entriesPerScan : 512
-        do {
-            if mayBlock { return try storage.scanStep(scan) }
-            return try storage.scanStepIfReady(scan, readAhead: readAhead)
-        } catch {
-            recordFailure(cursor.partition, nil, error)
-            return ([], nil)
-        }
+        return entry.key.isProbe ? nil : header
     }
 
     private mutating func readRecord(_ partition: PartitionID, _ key: Key) -> Record? {

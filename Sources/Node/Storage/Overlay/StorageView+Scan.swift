@@ -28,6 +28,18 @@ extension StorageView {
         return try prefetcher.scanIfReady(request, readAhead: readAhead).map { mergeWithOverlay($0, request) }
     }
 
+    /// See `NodeStorage.listingStep`.
+    func listingStep(_ request: ScanRequest, readAhead: Int?) throws(StorageError) -> ScanStep? {
+        var request: ScanRequest = request
+        if let after = request.after {
+            request.after = tombstoneRuns.skip(in: Int(request.partition.rawValue), after: after)
+        }
+        let step: ScanStep? =
+            if let readAhead { try scanStepIfReady(request, readAhead: readAhead) } else { try scanStep(request) }
+        if let step { tombstoneRuns.record(step, of: request) }
+        return step
+    }
+
     private func isWiped(_ partition: PartitionID) -> Bool {
         active.partitions[Int(partition.rawValue)].isWiped || flushing.partitions[Int(partition.rawValue)].isWiped
     }

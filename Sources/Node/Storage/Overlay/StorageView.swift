@@ -31,12 +31,14 @@ final class StorageView {
     private(set) var deferredLookups: [Int: [Key]] = [:]
     /// A cache of the versions of recently used keys. The cached versions match those in the digest.
     private let cachedVersions: VersionCache
+    var tombstoneRuns: TombstoneRuns
 
     init(backend: any StorageBackend, partitions: Int, digestSeed: UInt64, versionCache: VersionCache? = nil) {
         self.backend = backend
         self.digestSeed = digestSeed
         prefetcher = Prefetcher(backend, partitions: partitions)
         cachedVersions = versionCache ?? VersionCache(partitions: partitions)
+        tombstoneRuns = TombstoneRuns(partitions: partitions)
         emptyGeneration = OverlayGeneration(partitions: partitions)
         active = emptyGeneration
         flushing = emptyGeneration
@@ -152,6 +154,7 @@ final class StorageView {
         digests[index].update(key, from: old, to: record.version, seed: digestSeed)
         cachedVersions.set(index, key, record.version)
         highestVersions[index] = max(highestVersions[index], record.version)
+        if !record.isTombstone { tombstoneRuns.exclude(key, in: index) }
         stage(index, key, .record(record))
     }
 
@@ -223,6 +226,7 @@ final class StorageView {
         digests[index] = PartitionDigest()
         deferredLookups[index] = nil
         cachedVersions.forgetPartition(index)
+        tombstoneRuns.forgetPartition(index)
         prefetcher.invalidatePartition(index)
         active.wipe(index)
     }
@@ -244,6 +248,7 @@ final class StorageView {
         // Clear the caches, because they may hold the versions of corrupt or missing records, which the new digest does
         // not contain.
         cachedVersions.forgetPartition(Int(partition.rawValue))
+        tombstoneRuns.forgetPartition(Int(partition.rawValue))
         prefetcher.invalidatePartition(Int(partition.rawValue))
         let (digest, corruptKeys) = try scanDigest(of: partition, values: false)
         digests[Int(partition.rawValue)] = digest
