@@ -65,7 +65,8 @@ public struct SnapshotHead: Hashable, Sendable, Codable {
     /// fields, including this one.
     public var isPointInTime: Bool?
     /// The ballot counter (first component) of the versions that partition 0 was assigning when the snapshot was taken.
-    /// It can be higher than the counter of every saved record.
+    /// If the snapshot's prefix has a hash tag, it is that partition's instead. It can be higher than the counter of
+    /// every saved record.
     public var counter: UInt64?
     /// The cluster's token hashes and revocations. Present if an administrator saved all of the cluster's keys.
     package var tokens: TokenLedger?

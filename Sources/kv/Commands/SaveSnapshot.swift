@@ -137,14 +137,15 @@ struct SaveSnapshot: AsyncParsableCommand {
             retry: Retry(for: SaveSnapshot.retryTimeout))
         let bar = ProgressBar()
         defer { bar.erase() }
-        var firstPartition = Optional(try await download.fetch(0) { bar.show("saving", $0, of: 0) })
+        let partitions: Range<Int> = Slot.partitions(matching: Array((prefix ?? "").utf8), of: support.partitions)
+        var firstPartition = Optional(try await download.fetch(partitions.lowerBound) { bar.show("saving", $0, of: 0) })
         var head = head
         (head.isPointInTime, head.counter) = (true, firstPartition?.counter)
         var writer = try SnapshotWriter(head, write: output.write)
         // `take()` drops the reference to the first partition's pages, so that their temporary file is freed before the
         // next partition needs the space.
         try firstPartition.take()?.pages.write(to: &writer)
-        for partition in 1..<support.partitions {
+        for partition in partitions.dropFirst() {
             let savedCount = writer.counts.records
             try await download.fetch(partition) { bar.show("saving", savedCount &+ $0, of: 0) }.pages.write(to: &writer)
         }

@@ -136,9 +136,16 @@ struct RestoreFloor {
     private static func requestFloor(_ partition: Int, _ counter: UInt64, _ client: CommandClient, auditQuery: String)
         async throws
     {
+        var attemptCount: Int = 0
         try await Retry(for: .seconds(60)).run {
             "cannot raise the cluster's versions: \($0). Run the same command again to resume"
         } _: {
+            attemptCount += 1
+            // A second attempt is normal, because raising versions starts an election.
+            if attemptCount == 4 {
+                Output.note(
+                    "waiting for partition \(partition), because a restore raises the versions of all partitions")
+            }
             let response: ServerResponse = try await post(
                 "/restore/floor?partition=\(partition)&counter=\(counter)", client, auditQuery: auditQuery)
             // A success status from a proxy or login page must not be mistaken for a confirmation.

@@ -63,7 +63,7 @@ struct RestoreTarget: Sendable {
             let download = PartitionDownload(
                 client: client, target: options, prefix: text.isEmpty ? nil : text,
                 temporaryDirectory: temporaryDirectory, retry: retry, reportsRestarts: false)
-            for partition in 0..<backupSupport.partitions {
+            for partition in Slot.partitions(matching: prefix, of: backupSupport.partitions) {
                 let pages: PageSpool = try await download.fetch(partition) { _ in }.pages
                 try pages.replay { page in
                     let now: UInt64 = WallClock.milliseconds()
