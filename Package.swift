@@ -129,7 +129,8 @@ let server: [Target] = [
         "KVServer", in: "Server",
         [
             "KVProtocols", "KVSystem", "KVEssentials", "KVDocuments", "KVConfiguration", "KVBackends", "CFaults",
-            "KVSecurity", "KVHTTP", "KVStorage", "KVOperations", "KVPeers", "KVTransport", "KVNode", "KVService",
+            "KVSecurity", "KVLimits", "KVHTTP", "KVStorage", "KVOperations", "KVReplication", "KVPeers", "KVTransport",
+            "KVNode", "KVService",
             "KVNodeHTTP", "KVClient", "KVController", "KVControllerHTTP", .ifRedis("KVRedisCommands"),
             .ifRedis("KVRedisExecutor"), .ifRedis("KVRedisLua"), .ifRedis("KVRedisServer"), .asyncHTTPClient,
             .lifecycle, .logging, .nioCore, .nioHTTP1, .nioPosix, .nioSSL, .unixSignals,

@@ -7,6 +7,7 @@ import KVNode
 import KVNodeHTTP
 package import KVProtocols
 import KVSecurity
+import KVReplication
 import KVService
 import KVStorage
 import KVTransport
@@ -226,7 +227,7 @@ package struct NodeAssembly: Service {
         ) { identity, onEvent in
             PeerNetwork(
                 identity: identity, listen: (configuration.peerListen.host, configuration.peerListen.port),
-                group: loop, settings: PeerNetworkSettings(), certificates: security.certificates, logger: logger,
+                group: loop, settings: linkSettings, certificates: security.certificates, logger: logger,
                 onEvent: onEvent)
         }
     }
@@ -241,6 +242,7 @@ package struct NodeAssembly: Service {
             maximumValueLength: configuration.limits.maxValueBytes,
             maximumOperations: configuration.limits.maxInflight, version: KVVersion.current)
         settings.verifiesReads = cluster.verifyReads
+        settings.machine.scaleTimeouts(by: cluster.timeoutScale)
         settings.isolatesZones = cluster.isolateZones
         settings.controlAddress = configuration.control?.advertise.description
         settings.settingsChecksum = ControllerSettings(cluster).checksum
@@ -250,6 +252,12 @@ package struct NodeAssembly: Service {
     }
 
     private var storageSettings: NodeStorage.Settings {
+    private var linkSettings: PeerNetworkSettings {
+        var settings = PeerNetworkSettings()
+        settings.timeoutScale = cluster.timeoutScale
+        return settings
+    }
+
         var storage = NodeStorage.Settings(
             seed: settings.digestSeed, segmentBytes: configuration.limits.journalSegmentBytes,
             overlayLimitBytes: configuration.limits.overlayBytes,

@@ -24,6 +24,7 @@ extension ClusterConfiguration {
         let bootstrap: [(String, JSONNode.Value)] = allowBootstrap ? [] : [("allow_bootstrap", .boolean(false))]
         let isolation: [(String, JSONNode.Value)] = isolateZones ? [("isolate_zones", .boolean(true))] : []
         var optional: [(String, JSONNode.Value)] = security + bootstrap + isolation
+        if timeoutScale != 1 { optional.append(("timeout_scale", .int(timeoutScale))) }
         if !allowedOrigins.isEmpty { optional.append(("allowed_origins", .list(allowedOrigins.map { .string($0) }))) }
         if !limits.isEmpty {
             optional.append(("limits", .members(limits.sorted { $0.key < $1.key }.map { ($0.key, .int($0.value)) })))

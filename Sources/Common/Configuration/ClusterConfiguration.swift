@@ -21,6 +21,8 @@ public struct ClusterConfiguration: Hashable, Sendable {
     /// How long the controller of a new cluster waits for all nodes. After that, it creates the first cluster map from
     /// the nodes that are present, if there are enough for the policy. Defaults to 10 s.
     public let bootstrapWait: Duration
+    /// The factor, from 1 to 10, by which a node extends its election and link timeouts.
+    package let timeoutScale: Int
     /// Whether servers may listen on addresses that other machines can reach, without TLS or authentication.
     public let allowInsecureNetwork: Bool
     /// The directory with the certificates and tokens that `kv security init` creates. A relative path is relative to

@@ -13,6 +13,7 @@ struct ClusterDraft {
     private(set) var allowInsecureNetwork: Located<Bool>?
     private(set) var securityDirectory: Located<String>?
     private(set) var allowVolatileStorage: Located<Bool>?
+    private var timeoutScale: Located<Int>?
     private var verifyReads: Located<Bool>?
     private var allowBootstrap: Located<Bool>?
     private(set) var isolateZones: Located<Bool>?
@@ -32,7 +33,7 @@ struct ClusterDraft {
     static let clusterKeys = [
         "name", "partitions", "replication", "heartbeat_ms", "fail_after_ms", "replace_after_ms", "bootstrap_wait_ms",
         "security_folder", "allow_insecure_network", "allow_volatile_storage", "verify_reads", "hosts",
-        "allow_bootstrap", "isolate_zones", "allowed_origins", "limits",
+        "allow_bootstrap", "isolate_zones", "allowed_origins", "limits", "timeout_scale",
     ]
     static let controllerKeys = ["embedded"] + ServerDraft.keys
     static let replicationKeys = ["replicas", "write_quorum", "read_quorum"]
@@ -67,7 +68,7 @@ struct ClusterDraft {
     var configuration: ClusterConfiguration? {
         guard let name, let partitions, let policy, let heartbeat, let failAfter, let replaceAfter, let bootstrapWait,
             let allowInsecureNetwork, let allowVolatileStorage, let verifyReads, let allowBootstrap, let isolateZones,
-            let hosts, let allowedOrigins,
+            let hosts, let allowedOrigins, let timeoutScale,
             hasEmbeddedController || controller?.controllerConfiguration != nil
         else { return nil }
         let nodes = nodes.compactMap(\.value)
@@ -75,7 +76,8 @@ struct ClusterDraft {
         return ClusterConfiguration(
             name: name.value, partitions: partitions.value, policy: policy, heartbeat: .milliseconds(heartbeat.value),
             failAfter: .milliseconds(failAfter.value), replaceAfter: .milliseconds(replaceAfter.value),
-            bootstrapWait: .milliseconds(bootstrapWait.value), allowInsecureNetwork: allowInsecureNetwork.value,
+            bootstrapWait: .milliseconds(bootstrapWait.value), timeoutScale: timeoutScale.value,
+            allowInsecureNetwork: allowInsecureNetwork.value,
             securityDirectory: securityDirectory?.value, allowVolatileStorage: allowVolatileStorage.value,
             verifyReads: verifyReads.value, allowBootstrap: allowBootstrap.value, isolateZones: isolateZones.value,
             hosts: hosts, allowedOrigins: allowedOrigins, sharedLimits: sharedLimits,
@@ -129,6 +131,7 @@ struct ClusterDraft {
         failAfter = fields.integer("fail_after_ms", in: 21...600_000, default: 3000, &problems)
         replaceAfter = fields.integer("replace_after_ms", in: 0...86_400_000, default: 5000, &problems)
         bootstrapWait = fields.integer("bootstrap_wait_ms", in: 0...600_000, default: 10_000, &problems)
+        timeoutScale = fields.integer("timeout_scale", in: 1...10, default: 1, &problems)
         allowInsecureNetwork = fields.boolean("allow_insecure_network", default: false, &problems)
         securityDirectory = fields.parsed("security_folder", expected: "a directory path", &problems) { text in
             text.isEmpty || text.utf8.contains(0) ? nil : text

@@ -110,7 +110,7 @@ public struct PartitionMachine: Sendable {
             handlePeerDisconnect(node, in: &turn)
         case .peerBack(let node):
             replica.markConnected(node)
-            leadership?.resendSoon()
+            if replica.electorate.index(of: node) != nil { leadership?.resendSoon() }
         case .corruptRecord(let key):
             // A leader restores the key's record from its peers immediately, as if a client had requested the key. A
             // follower need not do anything, because its digest differs and its leader compares digests. A sole replica

@@ -14,22 +14,25 @@ struct KeepAlive {
     struct Intervals {
         let pingInterval: TimeAmount
         let timeout: TimeAmount
+        /// The timeout of a node whose timeouts are not scaled. All sending follows it, because any peer may be such a
+        /// node.
+        private let baseTimeout: TimeAmount
 
         init(_ settings: PeerNetworkSettings) {
             pingInterval = TimeAmount(settings.ping * 3 / 4)
-            timeout = TimeAmount(settings.readTimeout)
+            timeout = TimeAmount(settings.readTimeout * settings.timeoutScale)
+            baseTimeout = TimeAmount(settings.readTimeout)
         }
 
-        var idleDialerPingInterval: TimeAmount { .nanoseconds(timeout.nanoseconds / 2) }
-        var idleAcceptorPingInterval: TimeAmount { timeout * 10 }
+        var idleDialerPingInterval: TimeAmount { .nanoseconds(baseTimeout.nanoseconds / 2) }
+        var idleAcceptorPingInterval: TimeAmount { baseTimeout * 10 }
         var idleTimeout: TimeAmount { timeout * 20 }
-        var largePingInterval: TimeAmount { timeout * 30 }
-        /// The time without messages after which the dialing side becomes idle. It is longer than `timeout`, so that a
-        /// message on a dead connection always leads to a timeout.
-        var dialerIdleAfter: TimeAmount { timeout * 2 }
+        var largePingInterval: TimeAmount { baseTimeout * 30 }
+        /// The time without messages after which the dialing side may become idle.
+        var dialerIdleAfter: TimeAmount { baseTimeout * 2 }
         /// The time without messages after which the accepting side becomes idle. It is longer than `dialerIdleAfter`,
         /// so that pings continue for as long as the dialing side expects them.
-        var acceptorIdleAfter: TimeAmount { timeout * 3 }
+        var acceptorIdleAfter: TimeAmount { baseTimeout * 3 }
     }
 
     // Events since the last tick. The clock is read only in `tick`, not at every read and write.
@@ -68,7 +71,8 @@ struct KeepAlive {
         let wasIdle = isIdle
         if isDialer {
             isIdle = isPeerIdle && now - carriedMessagesAt >= intervals.dialerIdleAfter
-            if wasIdle, !isIdle { receivedAt = now }
+            // The peer must announce its idleness again, so that a message on a dead connection leads to a timeout.
+            if wasIdle, !isIdle { (receivedAt, isPeerIdle) = (now, false) }
         } else {
             isIdle = mayIdle && now - carriedMessagesAt >= intervals.acceptorIdleAfter
         }

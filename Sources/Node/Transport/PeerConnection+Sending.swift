@@ -89,7 +89,11 @@ extension PeerConnection {
         let messages = sendState.position - start
         outbox.release(estimatedBytes + messages * MemoryLayout<PeerMessage>.stride)
         keepAlive.hasSent = true
-        keepAlive.hasCarriedMessages = true
+        if sendState.waiting[start..<sendState.position].allSatisfy(\.isQuiet), hub.level >= ClusterLevel.quietMarks {
+            frame.setInteger(PeerFrameKind.quietMessages.rawValue, at: frame.readerIndex + PeerCodec.prefixLength - 1)
+        } else {
+            keepAlive.hasCarriedMessages = true
+        }
         hub.countSent(frames: 1, bytes: frame.readableBytes, messages: messages)
         channel.write(frame, promise: nil)
         return true

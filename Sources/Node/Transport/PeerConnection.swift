@@ -72,10 +72,10 @@ final class PeerConnection: ChannelInboundHandler {
             deliverReceivedMessages()
             hub.handleMalformedInput(self, error)
         }
-        // A partly received frame other than a ping already keeps the connection from becoming idle, because on a slow
-        // network a single frame can take seconds.
+        // A partly received frame of ordinary messages already keeps the connection from becoming idle, because on a
+        // slow network a single frame can take seconds.
         if role == .accepted, let kind = inputBuffer.getInteger(at: inputBuffer.readerIndex + 4, as: UInt8.self),
-            kind != PeerFrameKind.ping.rawValue
+            kind != PeerFrameKind.ping.rawValue, kind != PeerFrameKind.quietMessages.rawValue
         {
             keepAlive.hasCarriedMessages = true
         }
@@ -122,6 +122,7 @@ final class PeerConnection: ChannelInboundHandler {
         case (.messages, .accepted, true):
             keepAlive.hasCarriedMessages = true
             try decodeMessages(frame)
+        case (.quietMessages, .accepted, true): try decodeMessages(frame)
         case (.piece, .accepted, true):
             keepAlive.hasCarriedMessages = true
             hub.countReceived(frameBytes: frame.readableBytes + PeerCodec.prefixLength, messages: 0, corrupt: 0)

@@ -16,6 +16,9 @@ enum PeerFrameKind: UInt8 {
     case messages = 5
     /// A part of a large frame of messages: see `PeerPiece`.
     case piece = 6
+    /// Like `messages`, but does not end the connection's idle state (see `KeepAlive`). It holds only announcements of
+    /// journal positions, which every write causes on every link. Since cluster level 11.
+    case quietMessages = 7
 }
 
 /// The handshake message of either side of a connection: the sender's identity, and the node that the sender expects at

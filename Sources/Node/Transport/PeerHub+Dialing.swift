@@ -75,7 +75,7 @@ extension PeerHub {
         }
         let node = address.node
         let connectFuture = ClientBootstrap(group: loop)
-            .connectTimeout(TimeAmount(settings.connectTimeout))
+            .connectTimeout(TimeAmount(settings.connectTimeout * settings.timeoutScale))
             .channelOption(.tcpOption(.tcp_nodelay), value: 1)
             // Keep the buffer small, because heartbeats cannot overtake the data that the channel has buffered.
             .channelOption(.writeBufferWaterMark, value: .init(low: 64 << 10, high: 128 << 10))

@@ -30,7 +30,8 @@ extension PeerHub {
         link.upSince = nil
         let since = link.downSince ?? now
         link.downSince = since
-        let failure = linkFailure(of: link, isLasting: now - since >= TimeAmount(settings.linkTimeout))
+        let failure = linkFailure(
+            of: link, isLasting: now - since >= TimeAmount(settings.linkTimeout * settings.timeoutScale))
         linkState.setFailure(failure, of: node)
         guard failure.isLasting, !link.isFailureLogged else { return }
         link.isFailureLogged = true
@@ -42,6 +43,13 @@ extension PeerHub {
             failure.cause == failureDescription(for: IOError(errnoCode: ECONNREFUSED, reason: "connect"))
         {
             return logger.notice("peer is down", metadata: metadata)
+        }
+        // In a large cluster, peers may reject this node for a while until they have the same map. A peer logs a
+        // warning itself if it has a more serious reason.
+        if let rejectedAt = link.rejectedAt,
+            now - rejectedAt < TimeAmount(settings.linkTimeout + settings.redialMaximum)
+        {
+            return logger.notice("peer does not accept this node yet", metadata: metadata)
         }
         logger.warning(
             failure.kind == .noInbound

@@ -97,6 +97,7 @@ extension PeerHub {
         guard case .dialled(let node) = connection.role, let link = links[node], link.outgoing === connection else {
             return connection.close()
         }
+        link.rejectedAt = .now()
         // The rejecting peer has already logged the reason with the appropriate severity.
         reject(connection, link, "the peer rejected this node: \(reason)", level: .info)
     }

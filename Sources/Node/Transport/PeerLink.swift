@@ -36,6 +36,8 @@ final class PeerLink {
     var resolutionFailure: String?
     /// When the link went down; `nil` while it is up.
     var downSince: NIODeadline?
+    /// When the peer last rejected a handshake, which shows that its address can be reached.
+    var rejectedAt: NIODeadline?
     var upSince: NIODeadline?
     var isFailureLogged = false
 

@@ -36,6 +36,9 @@ struct MessageIdentity: Hashable, Sendable {
 
 /// The properties of a message that decide where it waits in a `PeerOutbox`.
 extension PeerMessage {
+    /// Whether the message may travel in a frame of the kind `quietMessages`.
+    var isQuiet: Bool { if case .journal(.reached) = self { true } else { false } }
+
     /// A group of messages that keep their order, unless they are large or urgent.
     enum Flow: Hashable, Sendable {
         case partition(PartitionID)

@@ -15,7 +15,7 @@ public import NIOCore
 ///
 /// `shutdown` must be called before the last reference is released.
 public final class PeerNetwork: PeerTransport {
-    private let hub: PeerHub
+    let hub: PeerHub
     private let linkState = SharedLinkState()
     private let host: String
     private let port: Int

@@ -27,5 +27,9 @@ public struct PeerNetworkSettings: Hashable, Sendable {
     /// The minimum interval between reports of the same reason for rejecting a connection.
     public var rejectionReportInterval: Duration = .seconds(10)
 
+    /// The factor by which `readTimeout`, `connectTimeout` and `linkTimeout` are extended. Pings are sent as often as
+    /// without it, so that nodes with different factors stay connected.
+    package var timeoutScale: Int = 1
+
     public init() {}
 }

@@ -47,6 +47,7 @@ final class NodeHost: @unchecked Sendable {
         // Transactions of three keys then count as large.
         if scenario.keys.count != 10 { settings.machine.maximumKeysPerVerification = 1 }
         if scenario.space != nil { settings.machine.maximumTransactionBytes /= SpaceScenario.scale }
+        if scenario.profile == .listings { settings.machine.scaleTimeouts(by: name == "n2" ? 3 : 1) }
         settings.verifiesReads = scenario.verifiesReads
         settings.isolatesZones = scenario.profile == .zones
         if scenario.controlNames.contains(name) { settings.controlAddress = "\(advertised):3" }

@@ -50,12 +50,16 @@ import KVPeers
             case .ping: return PeerControlFrame.ping(allocator: allocator)
             case .rejected:
                 return PeerControlFrame.rejected(PeerControlFrame.decodeRejectionReason(content), allocator: allocator)
-            case .messages:
+            case .messages, .quietMessages:
                 var messages: [PeerMessage] = []
                 #expect(try PeerCodec.decode(content, into: &messages) == 0)
                 var position = 0
-                let frame = try #require(PeerCodec.frame(of: messages, from: &position, allocator: allocator))
+                var frame = try #require(PeerCodec.frame(of: messages, from: &position, allocator: allocator))
                 #expect(position == messages.count)
+                if kind == .quietMessages {
+                    #expect(messages.allSatisfy { $0.isQuiet })
+                    frame.buffer.setInteger(kind.rawValue, at: 4)
+                }
                 return frame.buffer
             case .piece:
                 let piece = try PeerPiece(ByteBuffer(bytes: content.dropFirst(0)))

@@ -1,9 +1,11 @@
 import KVProtocols
-import KVTransport
 import KVPeers
+import KVTestSupport
 import NIOCore
 import NIOPosix
 import Testing
+
+@testable import KVTransport
 
 @Suite(.timeLimit(.minutes(1))) struct JournalMessageTests {
     private let mark = JournalMark(node: NodeID(1), incarnation: 1, boot: 6, nonce: 8, position: 9)
@@ -31,6 +33,35 @@ import Testing
             for length in 1..<bytes.count {
                 #expect(throws: PeerCodecError.truncated) { try decode(Array(bytes.prefix(length))) }
             }
+        }
+    }
+
+    @Test(arguments: [10, 11]) func `marks arrive, and leave an idle link idle from level 11 on`(level: Int)
+        async throws
+    {
+        try await withGroup { group in
+            let (writer, witness) = (TestNode(1, group: group), TestNode(2, group: group))
+            for (node, peer) in [(writer, witness), (witness, writer)] {
+                node.network.update(level: level)
+                peer.network.update(peers: [node.address(port: try await node.network.start())])
+            }
+            // Whether the link was busy at the last tick, or will be at the next.
+            func areBusy() async throws -> [Bool] {
+                let (sender, receiver) = (writer.network.hub, witness.network.hub)
+                @Sendable func isBusy(_ state: KeepAlive?) -> Bool {
+                    state.map { !$0.isIdle || $0.hasCarriedMessages } ?? true
+                }
+                return [
+                    try await sender.loop.submit { isBusy(sender.links[NodeID(2)]?.outgoing?.keepAlive) }.get(),
+                    try await receiver.loop.submit { isBusy(receiver.links[NodeID(1)]?.incoming?.keepAlive) }.get(),
+                ]
+            }
+            try await eventually { try await areBusy() == [false, false] }
+            writer.network.send([.journal(.reached(mark))], to: NodeID(2))
+            #expect(journal(await witness.log.messages(1, from: 1).joined()) == [.reached(mark)])
+            #expect(try await areBusy() == [level < 11, level < 11])
+            await writer.network.shutdown()
+            await witness.network.shutdown()
         }
     }
 

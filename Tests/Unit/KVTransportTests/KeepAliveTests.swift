@@ -10,6 +10,7 @@ import KVPeers
         var sides = [true, false].map { KeepAlive(isDialer: $0, now: .uptimeNanoseconds(0)) }
         var mayIdle = true
         var isCut = false
+        var scales = [1, 1]
         var pings = [0, 0]
         var largePings = [0, 0]
         var closed = [false, false]
@@ -20,8 +21,10 @@ import KVPeers
             for _ in 0..<milliseconds / 50 {
                 ticks += 1
                 for side in 0...1 where !closed[side] {
+                    var settings = PeerNetworkSettings()
+                    settings.timeoutScale = scales[side]
                     let action = sides[side].tick(
-                        now: .uptimeNanoseconds(ticks * 50_000_000), KeepAlive.Intervals(PeerNetworkSettings()),
+                        now: .uptimeNanoseconds(ticks * 50_000_000), KeepAlive.Intervals(settings),
                         mayIdle: mayIdle, isIdlePingTick: ticks % 10 == 0)
                     closed[side] = action == .close
                     guard action != .none, action != .close else { continue }
@@ -80,6 +83,26 @@ import KVPeers
             pair.run(milliseconds: 1_050)
             #expect(pair.closed == [true, true], "after \(idle) ms")
         }
+    }
+
+    @Test(arguments: [[1, 10], [10, 1], [3, 3]]) func `sides with any timeout scales stay connected`(scales: [Int]) {
+        var pair = Pair(scales: scales)
+        for gap in stride(from: 50, through: 40_000, by: 450) {
+            pair.sendMessage()
+            pair.run(milliseconds: gap)
+        }
+        #expect(pair.closed == [false, false])
+    }
+
+    @Test(arguments: [0, 2_500, 8_000]) func `a scale extends the silence timeout of both sides`(idle: Int) {
+        var pair = Pair(scales: [5, 5])
+        pair.run(milliseconds: idle)
+        pair.isCut = true
+        pair.sendMessage()
+        pair.run(milliseconds: 4_000)
+        #expect(pair.closed == [false, false])
+        pair.run(milliseconds: 1_050)
+        #expect(pair.closed == [true, true])
     }
 
     @Test func `a dead connection that is never used is closed eventually`() {

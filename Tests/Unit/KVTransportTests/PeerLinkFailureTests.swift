@@ -38,6 +38,21 @@ import Testing
         }
     }
 
+    @Test func `a peer that does not know this node yet causes no advice about firewalls`() async throws {
+        try await withGroup { group in
+            let (logs, second) = (LogLines(), TestNode(2, group: group))
+            var settings = Self.settings
+            settings.linkTimeout = .seconds(1)
+            let first = TestNode(1, settings: settings, logs: logs, group: group)
+            _ = try await first.network.start()
+            first.network.update(peers: [second.address(port: try await second.network.start())])
+            try await eventually { logs.lines.contains { $0.hasPrefix("notice peer does not accept this node yet") } }
+            #expect(!logs.lines.contains { $0.hasPrefix("warning") })
+            await first.network.shutdown()
+            await second.network.shutdown()
+        }
+    }
+
     /// The port of the first node is closed for the second one, and not the other way round.
     @Test func `a reachable peer that does not connect back is distinguished from an unreachable one`() async throws {
         try await withGroup { group in

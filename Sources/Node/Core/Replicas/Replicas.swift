@@ -25,7 +25,9 @@ final class Replicas {
 
     /// How long to wait for a first connection to a peer. A link that never existed cannot break, so without this
     /// timeout a leader would rely on a peer that died before this node started.
-    private static let firstConnectionTimeout: UInt64 = 1_000
+    private static func firstConnectionTimeout(_ context: CoreContext) -> UInt64 {
+        max(1_000, context.settings.machine.electionTimeout)
+    }
     /// The maximum length of `deferredSteps`. Further steps can be dropped, because state machines also retry on their
     /// timers.
     private static let maximumDeferredSteps = 8_192
@@ -87,7 +89,7 @@ final class Replicas {
     /// Creates the state machine of every partition that this node is or was a replica of.
     func start(_ observers: Observers) {
         self.observers = observers
-        firstConnectionDeadline = context.now + Self.firstConnectionTimeout
+        firstConnectionDeadline = context.now + Self.firstConnectionTimeout(context)
         for partition in partitions where context.storage.state(of: partition) != .empty {
             _ = createReplica(partition)
         }
@@ -103,7 +105,7 @@ final class Replicas {
         for replica in all { replica.setVerifiesReads(verifiesReads) }
         for replica in all { replica.setTransfersChangeLogs(transfersChangeLogs) }
         for replica in all { replica.setSendsApply(sendsApply) }
-        firstConnectionDeadline = context.now + Self.firstConnectionTimeout
+        firstConnectionDeadline = context.now + Self.firstConnectionTimeout(context)
         for (partition, membership) in zip(partitions, map.partitions)
         where self[partition] != nil || membership.contains(cluster.me) {
             step(partition, .membership(membership))
