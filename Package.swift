@@ -200,7 +200,7 @@ let testTools: [Target] = [
         "kv-cost", in: "Bench/Cost/Program",
         [
             "KVNode", "KVOperations", "KVProtocols", "KVStorage", "KVPeers", "KVTransport", "KVRedisCommands",
-            "KVRedisExecutor", "KVLMDBBackend", .nioCore,
+            "KVRedisExecutor", "KVLMDBBackend", "KVLimits", .nioCore,
         ]),
 ]
 

@@ -3,11 +3,12 @@ import KVBackends
 package import KVConfiguration
 import KVController
 import KVHTTP
+import KVLimits
 import KVNode
 import KVNodeHTTP
 package import KVProtocols
-import KVSecurity
 import KVReplication
+import KVSecurity
 import KVService
 import KVStorage
 import KVTransport
@@ -241,8 +242,8 @@ package struct NodeAssembly: Service {
             backend: configuration.backend.type, heartbeatMilliseconds: UInt64(cluster.heartbeat.milliseconds),
             maximumValueLength: configuration.limits.maxValueBytes,
             maximumOperations: configuration.limits.maxInflight, version: KVVersion.current)
-        settings.verifiesReads = cluster.verifyReads
         settings.machine.scaleTimeouts(by: cluster.timeoutScale)
+        settings.verifiesReads = cluster.verifyReads
         settings.isolatesZones = cluster.isolateZones
         settings.controlAddress = configuration.control?.advertise.description
         settings.settingsChecksum = ControllerSettings(cluster).checksum
@@ -251,13 +252,13 @@ package struct NodeAssembly: Service {
         return settings
     }
 
-    private var storageSettings: NodeStorage.Settings {
     private var linkSettings: PeerNetworkSettings {
         var settings = PeerNetworkSettings()
         settings.timeoutScale = cluster.timeoutScale
         return settings
     }
 
+    private var storageSettings: NodeStorage.Settings {
         var storage = NodeStorage.Settings(
             seed: settings.digestSeed, segmentBytes: configuration.limits.journalSegmentBytes,
             overlayLimitBytes: configuration.limits.overlayBytes,
@@ -316,13 +317,14 @@ package struct NodeAssembly: Service {
                 metadata: ["folder": "\(storage.directory.path)"])
         }
         let (backend, redisValueBytes) = (storage.backend, configuration.limits.maxRedisValueBytes)
+        let sampler = RequestSampler()
         let redis = try RedisAssembly(
             configuration, valueBytes: redisValueBytes, budget: budget, node: node, security: security,
-            loops: loops.redis, logger: logger)
+            sampler: sampler, loops: loops.redis, logger: logger)
         let service = KeyService(
             node: node, maximumWatches: maximumWatches,
             maximumResponseBytes: budget.memory.responseBytes, maximumRedisValueLength: redisValueBytes,
-            frontEndMetrics: frontEndMetrics(adding: redis.metrics), now: wallMilliseconds)
+            sampler: sampler, frontEndMetrics: frontEndMetrics(adding: redis.metrics), now: wallMilliseconds)
         let http = makeHTTPServer(service, security, loops.http)
         // Listeners stop in reverse order. The HTTP port must stop last, because the control port forwards key
         // operations to it.

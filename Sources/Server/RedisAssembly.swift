@@ -2,6 +2,7 @@ import FoundationEssentials
 import Glibc
 import KVConfiguration
 import KVHTTP
+import KVLimits
 import KVNode
 import KVOperations
 import KVProtocols
@@ -41,12 +42,12 @@ struct RedisAssembly {
 
     init(
         _ configuration: NodeConfiguration, valueBytes: Int, budget: ResourceBudget, node: Node,
-        security: ServerSecurity,
+        security: ServerSecurity, sampler: RequestSampler,
         loops: any EventLoopGroup,
         logger: Logger
     ) throws {
         guard !configuration.redis.isEmpty else { return }
-        let sharedMetrics = ListenerMetrics(maximumConnections: budget.maximumRedisConnections)
+        let sharedMetrics = ListenerMetrics(maximumConnections: budget.maximumRedisConnections, sampler: sampler)
         metrics = { (sharedMetrics.counters, sharedMetrics.gauges) }
         // Until a rolling upgrade is finished, also limit Redis values to `max_value_bytes`, because a restore may
         // reach nodes of the old release, which reject larger values.
@@ -72,7 +73,7 @@ struct RedisAssembly {
 
     init(
         _ configuration: NodeConfiguration, valueBytes: Int, budget: ResourceBudget, node: Node,
-        security: ServerSecurity,
+        security: ServerSecurity, sampler: RequestSampler,
         loops: any EventLoopGroup,
         logger: Logger
     ) throws {

@@ -32,13 +32,14 @@ struct KV: AsyncParsableCommand {
                 subcommands: [
                     Get.self, Put.self, Delete.self, Undo.self, Increment.self, TimeToLive.self, Transact.self,
                     List.self,
-                    Count.self, Watch.self,
+                    Count.self, DiskUsage.self, Watch.self,
                     Replicas.self, Lock.self, RunSession.self, Import.self, Export.self,
                 ]),
             CommandGroup(
                 name: "Cluster",
                 subcommands: [
-                    Status.self, Events.self, Map.self, Moves.self, Health.self, Policy.self, Upgrade.self, Alarm.self,
+                    Status.self, Top.self, Events.self, Map.self, Moves.self, Health.self, Policy.self, Upgrade.self,
+                    Alarm.self,
                     Recover.self, BootstrapCluster.self,
                 ]),
             CommandGroup(

@@ -189,6 +189,9 @@ static const unsigned char undo_js[] = {
 static const unsigned char unsaved_js[] = {
 #embed "../../Controller/WebUI/Assets/unsaved.js"
 };
+static const unsigned char usage_js[] = {
+#embed "../../Controller/WebUI/Assets/usage.js"
+};
 static const unsigned char value_js[] = {
 #embed "../../Controller/WebUI/Assets/value.js"
 };
@@ -261,6 +264,7 @@ static const kv_asset assets[] = {
     ASSET(trace, js),
     ASSET(undo, js),
     ASSET(unsaved, js),
+    ASSET(usage, js),
     ASSET(value, js),
     ASSET(windows, js),
 };

@@ -64,6 +64,8 @@ package struct NodeDocument: Codable, Hashable, Sendable {
     /// The disk space used by the journal and by the reserve that is kept in case the disk fills up. `bytesOnDisk` does
     /// not include it. Absent for older nodes.
     package var bytesReserved: UInt64?
+    /// The free space on the disk of the node's data directory. Absent for nodes before 0.6.0.
+    package var bytesFree: UInt64?
     /// The node's recent storage latencies. Absent for older nodes, for nodes that are down, and in the first seconds
     /// after a start.
     package var storageLatency: LatencyDocument?
@@ -110,6 +112,7 @@ package struct NodeDocument: Codable, Hashable, Sendable {
         case gainsFromMigration = "gains_from_migration"
         case bytesReusable = "bytes_reusable"
         case bytesReserved = "bytes_reserved"
+        case bytesFree = "bytes_free"
         case storageLatency = "storage_latency"
         case lastHeartbeatMsAgo = "last_heartbeat_ms_ago"
     }

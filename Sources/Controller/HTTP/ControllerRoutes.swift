@@ -27,6 +27,9 @@ extension Routes {
             routeToNodes("/backup", .standard), routeToNodes("/backup/page", .standard),
             routeToNodes("/backup/report", .standard, access: .read(otherMethods: .read), inputs: [.post: []]),
             routeToNodes("/restore/floor", .standard, inputs: [.post: []]),
+            Route(
+                "/top", label: "forwarded", access: adminUnlessReading,
+                respond: ClusterTop(service: service, proxy: proxy).respond),
             // Nodes check the permissions for each operation.
             routeToNodes("/batch", .batch, access: .read(otherMethods: .read), inputs: [.post: .body]),
             routeToNodes("/txn", .transaction, access: .read(otherMethods: .read), inputs: [.post: .body]),

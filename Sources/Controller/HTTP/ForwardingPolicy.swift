@@ -16,5 +16,6 @@ struct ForwardingPolicy: Sendable {
     static let batch = ForwardingPolicy(hasOperationList: true, totalTimeout: .seconds(65))
     static let transaction = ForwardingPolicy(hasOperationList: true)
     static let recovery = ForwardingPolicy(totalTimeout: .seconds(65))
+    static let survey = ForwardingPolicy(totalTimeout: .seconds(2))
     static let stream = ForwardingPolicy(isStream: true)
 }

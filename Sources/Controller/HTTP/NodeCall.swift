@@ -2,6 +2,7 @@ internal import AsyncHTTPClient
 internal import HTTPTypes
 internal import KVController
 internal import KVHTTP
+internal import KVSecurity
 internal import NIOCore
 internal import NIOHTTP1
 
@@ -11,14 +12,14 @@ struct NodeCall: Sendable {
     /// The time that is added to the client's timeout to get the call's deadline.
     private static let deadlineMargin = Duration.seconds(2)
 
-    let method: HTTPRequest.Method
+    private(set) var method: HTTPRequest.Method
     /// Whether the request changes nothing, so that it can be sent to any number of nodes.
     private(set) var isRead: Bool
     /// Whether a batch or transaction has gets, which can make its response large.
     let hasGets: Bool
     /// Whether the results of a batch must be forwarded as they arrive.
     let streamsResults: Bool
-    private let uri: String
+    private var uri: String
     private var headerFields: [(name: String, value: String)]
     let body: ByteBuffer
     let deadline: NIODeadline
@@ -52,8 +53,15 @@ struct NodeCall: Sendable {
         headerFields =
             forwardedHeaders.compactMap { name in request.headers[name].map { (name: name.rawName, value: $0) } }
             + [(name: HTTPField.Name.requestID.rawName, value: request.id)]
-        if let audit = request.audit { headerFields.append((name: AuditedRequest.clientHeader, value: audit.client)) }
+        headerFields.append((name: AuditedRequest.clientHeader, value: request.audit?.client ?? request.grant.address))
         deadline = .now() + TimeAmount(policy.totalTimeout ?? target.timeout + NodeCall.deadlineMargin)
+    }
+
+    /// This call as a GET of another target.
+    func reading(_ uri: String) -> NodeCall {
+        var call: NodeCall = self
+        (call.method, call.uri) = (.get, uri)
+        return call
     }
 
     /// Returns the HTTP request that sends this call to `node`. `scheme` is `http` or `https`.

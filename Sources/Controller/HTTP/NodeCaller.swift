@@ -97,6 +97,15 @@ struct NodeCaller: Sendable {
                 }))
     }
 
+    /// Sends a read, and returns the body of its response; `nil` unless the status is 200.
+    func fetch(_ call: NodeCall, from node: NodeEndpoint, upTo maximumBytes: Int) async throws -> ByteBuffer? {
+        var request: HTTPClientRequest = call.request(to: node, scheme)
+        request.tlsConfiguration = certificates?.renewedClient
+        let response: HTTPClientResponse = try await readClient.execute(request, deadline: call.deadline)
+        let body: ByteBuffer = try await response.body.collect(upTo: maximumBytes)
+        return response.status == .ok ? body : nil
+    }
+
     /// Sends a write. If that fails, the error shows whether the write may have reached the node. The response is
     /// buffered, with two exceptions: a batch or transaction with get operations, whose response can be large, and a
     /// batch whose results must be forwarded as they arrive.

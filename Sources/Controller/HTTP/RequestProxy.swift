@@ -53,6 +53,22 @@ final class RequestProxy: Sendable {
         return response
     }
 
+    /// Sends a GET with the client's token to every node that is up, or to the node that the client has named.
+    /// - Returns: each node's name, and its response's body; `nil` if it failed, took 2 s, or exceeded `maximumBytes`.
+    func fetchFromAll(
+        _ uri: String, for request: RequestContext, upTo maximumBytes: Int
+    ) async throws -> [(node: String, body: ByteBuffer?)] {
+        let target = try ForwardedTarget(request)
+        let nodes: [NodeEndpoint] = try await candidates(target.node, isStream: false)
+        let call = NodeCall(request, target, ByteBuffer(), .survey).reading(uri)
+        return await withTaskGroup(of: (node: String, body: ByteBuffer?).self) { [caller] group in
+            for node in nodes {
+                group.addTask { (node.name, try? await caller.fetch(call, from: node, upTo: maximumBytes)) }
+            }
+            return await group.reduce(into: []) { $0.append($1) }
+        }
+    }
+
     func dispatch(_ call: NodeCall, anyOf nodes: [NodeEndpoint]) async throws -> Response {
         try await dispatch(call, slowNodes.sorted(nodes))
     }

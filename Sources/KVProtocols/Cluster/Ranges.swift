@@ -78,6 +78,7 @@ extension Heartbeat {
         (result.keys, result.bytesOnDisk) = (clamp(keys), clamp(bytesOnDisk))
         (result.unflushed, result.bytesReusable) = (unflushed.map(clamp), bytesReusable.map(clamp))
         result.bytesReserved = bytesReserved.map(clamp)
+        result.bytesFree = bytesFree.map(clamp)
         result.bytesForMoves = bytesForMoves.map(clamp)
         result.wallMilliseconds = wallMilliseconds.map { min($0, CounterRange.maximumUnixSeconds * 1_000) }
         result.certificateEnd = certificateEnd.map { min($0, CounterRange.maximumUnixSeconds) }

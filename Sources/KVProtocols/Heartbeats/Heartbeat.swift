@@ -138,6 +138,8 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     /// The disk space that the node uses in addition to `bytesOnDisk`: its journal, and the space that it holds in
     /// reserve in case the disk fills up.
     package var bytesReserved: UInt64?
+    /// The free space on the data directory's disk. Absent before 0.6.0, and if the backend has no files.
+    package var bytesFree: UInt64?
     /// The disk space that is still available for incoming replicas. Absent if the disk's size is unknown.
     package var bytesForMoves: UInt64?
     /// Storage latencies over about the last minute, updated every few seconds.
@@ -252,6 +254,7 @@ public struct Heartbeat: Hashable, Sendable, Codable {
         case backendName = "backend_name"
         case bytesReusable = "bytes_reusable"
         case bytesReserved = "bytes_reserved"
+        case bytesFree = "bytes_free"
         case bytesForMoves = "bytes_for_moves"
         case latency, notes, failures, following, unstable, limits
         case system

@@ -94,6 +94,11 @@ package final class AuditedRequest {
         prefix = parameters["prefix"]
     }
 
+    /// Whether the value of `clientHeader` has the length and the characters of an IP address with a port.
+    static func isAddress(_ text: String) -> Bool {
+        (1...64).contains(text.utf8.count) && text.utf8.allSatisfy("0123456789abcdef.:[]".utf8.contains)
+    }
+
     /// Determines the client's address. With security enabled, `clientHeader` is trusted only if the sender's
     /// certificate belongs to a node or controller of this cluster.
     func identifyClient(_ request: RequestContext, over channel: any Channel, _ serverState: SharedServerState)
@@ -102,7 +107,7 @@ package final class AuditedRequest {
         let (host, port) = (channel.remoteAddress?.ipAddress ?? "unknown", channel.remoteAddress?.port ?? 0)
         client = host.contains(":") ? "[\(host)]:\(port)" : "\(host):\(port)"
         guard let claimedClient = request.headers.first(where: { $0.name.canonicalName == Self.clientHeader })?.value,
-            !claimedClient.isEmpty, claimedClient.utf8.allSatisfy("0123456789abcdef.:[]".utf8.contains)
+            Self.isAddress(claimedClient)
         else { return }
         if let certificates = serverState.security.certificates,
             try await !serverState.certificateGate.hasMemberStanding(channel, certificates)

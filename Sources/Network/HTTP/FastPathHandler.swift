@@ -44,6 +44,10 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     private var bodyLease: MemoryLease?
     private var startedAt = NIODeadline.now()
     private var isAdvancing = false
+    /// Whether the fast path has not called `completion` yet.
+    private var isAwaitingResponse: Bool = false
+    /// Whether the closed socket still counts as open, so that the event loop outlives the task of its last request.
+    private var delaysShutdown: Bool = false
     /// Whether bytes were forwarded to the parser since the last `channelReadComplete` event that it received.
     private var needsReadComplete = false
     private var isReadDeferred = false
@@ -56,6 +60,8 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     private var context: ChannelHandlerContext?
     /// The channel, cached because that is cheaper than getting it from the context each time.
     private var channel: (any Channel)?
+    private lazy var remoteHost: String = channel?.remoteAddress?.ipAddress ?? ""
+    private lazy var mayForward: Bool = channel.map(serverState.security.mayForward) ?? false
     /// The ID of the request in progress.
     private var requestID: String = ""
     /// Receives the response to the request in progress. One closure serves all requests, which saves allocations.
@@ -203,6 +209,10 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
             return false
         }
         head.grant = grant
+        head.grant.address = remoteHost
+        if let claimed = head.forwardedClient, AuditedRequest.isAddress(claimed), mayForward {
+            head.grant.address = claimed
+        }
         return true
     }
 
@@ -219,6 +229,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
                 return sendResponse(Problem.requestMemoryExhausted.preparedResponse(requestID: requestID))
             }
         }
+        isAwaitingResponse = true
         currentRoute?.fastPath.respond(
             head, body: body, requestID: requestID, on: context.eventLoop, completion: completion)
     }
@@ -245,7 +256,8 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     // MARK: - Outbound
 
     private func sendResponse(_ response: PreparedResponse) {
-        bodyLease = nil
+        (bodyLease, isAwaitingResponse) = (nil, false)
+        if exchange(&delaysShutdown, with: false) { serverState.shutdownState.socketClosed() }
         guard case .responding(let isHeadMethod) = state, channel?.isActive == true else { return }
         // `state` stays `.responding` until `didSend`, so no other request begins while the response is being written.
         // The channel may close during the write, which changes `state`.
@@ -322,6 +334,8 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     func channelInactive(context: ChannelHandlerContext) {
         inputBuffer = ByteBuffer()
         state = .generalPathOnly
+        delaysShutdown = isAwaitingResponse
+        if delaysShutdown { serverState.shutdownState.socketOpened() }
         context.fireChannelInactive()
     }
 }

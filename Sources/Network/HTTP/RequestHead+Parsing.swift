@@ -166,6 +166,7 @@ private struct HeadReader {
             } else {
                 try require(equalsIgnoringCase(value, "keep-alive"))
             }
+        case 11 where equalsIgnoringCase(name, "x-kv-client"): storeOnce(value, &head.forwardedClient)
         case 12 where equalsIgnoringCase(name, "content-type"):
             // Most bodies have this type, so avoid allocating a string for it.
             if hasText(value.lowerBound, "application/json"), value.count == 16, head.contentType == nil {

@@ -19,6 +19,8 @@ package struct RequestHead: Sendable {
     var authorization: String?
     /// The `KV-Cluster-ID` field. Only `parse` sets it.
     var clusterID: UInt64?
+    /// The field `AuditedRequest.clientHeader`. Only `parse` sets it.
+    var forwardedClient: String?
     /// The sender's permissions.
     package internal(set) var grant = Grant.nothing
     /// Whether the client sent `Connection: close`. Only `parse` sets it.

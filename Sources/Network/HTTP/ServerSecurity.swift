@@ -42,12 +42,26 @@ public struct ServerSecurity: Sendable {
     func authorize(
         _ request: RequestContext, _ required: RequiredAccess, over channel: any Channel
     ) async throws -> Grant {
-        guard let access else { return .everything }
-        if required == .unauthenticated { return .nothing }
-        let grant = try await grant(request.headers[.authorization], access, channel)
-        try required.check(grant, request.method)
+        var grant: Grant = .everything
+        if let access {
+            if required == .unauthenticated { return .nothing }
+            grant = try await self.grant(request.headers[.authorization], access, channel)
+            try required.check(grant, request.method)
+        }
+        grant.address = channel.remoteAddress?.ipAddress ?? ""
+        if let claimed = request.headers.first(where: { $0.name.canonicalName == AuditedRequest.clientHeader })?.value,
+            AuditedRequest.isAddress(claimed),
+            try await channel.eventLoop.inEventLoop
+                ? mayForward(channel) : channel.eventLoop.submit({ mayForward(channel) }).get()
+        {
+            grant.address = claimed
+        }
         return grant
     }
+
+    /// Whether the other end of the connection may name the client on whose behalf it sends a request. Call only on the
+    /// channel's event loop.
+    func mayForward(_ channel: any Channel) -> Bool { certificates == nil || !channel.certifiedNames().isEmpty }
 
     /// Determines the sender's permissions for a request on the fast path. Returns `nil` if the general path must
     /// respond with an error.

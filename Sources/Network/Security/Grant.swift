@@ -33,6 +33,9 @@ public struct Grant: Hashable, Sendable {
     /// The prefix of the permitted keys. Empty permits all keys.
     public let prefix: [UInt8]
     private let processes: Processes
+    /// Where the request came from, for display: an IP address, possibly with a port; empty if it is unknown. It is not
+    /// a permission, so comparisons ignore it.
+    package var address: String = ""
 
     private init(name: String, rights: Rights, prefix: [UInt8], processes: Processes) {
         self.name = name
@@ -57,6 +60,13 @@ public struct Grant: Hashable, Sendable {
 
     /// A grant that permits every request, for servers that require no tokens.
     public static let everything = Grant(name: "", rights: .admin, prefix: [], processes: .all)
+
+    public static func == (one: Grant, other: Grant) -> Bool {
+        one.name == other.name && one.rights == other.rights && one.prefix == other.prefix
+            && one.processes == other.processes
+    }
+
+    public func hash(into hasher: inout Hasher) { hasher.combine(name) }
 
     /// Whether the grant covers the key `bytes`. If `bytes` is a key prefix, whether the grant covers all keys that
     /// begin with it. O(length of `prefix`).

@@ -105,7 +105,9 @@ extension Node {
     private func heartbeat(from report: CoreReport) -> Heartbeat {
         var heartbeat = heartbeatExchange.heartbeat(from: report)
         addUnreachablePeers(to: &heartbeat)
-        heartbeat.traffic?.disk = report.statistics.flatMap { diskSize.usage($0.backend) }
+        let disk: Traffic.Disk? = report.statistics.flatMap { diskSize.usage($0.backend) }
+        heartbeat.traffic?.disk = disk
+        heartbeat.bytesFree = disk?.free
         let (backend, now) = (settings.backendLabel, Clocks.monotonicMilliseconds())
         heartbeat.backend = backend.type
         if backend.name != backend.type { heartbeat.backendName = backend.name }

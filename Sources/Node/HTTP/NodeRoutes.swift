@@ -55,6 +55,7 @@ extension Routes {
                 respond: backups.raiseVersions),
             .liveness, .version, .whoAmI, .openAPI,
             .get("/readyz", access: .unauthenticated, respond: status.ready),
+            Route("/top", label: "other", access: readOrWrite, respond: TopEndpoint(service: service).respond),
             .get("/health", respond: status.health),
             .get("/metrics", respond: status.metrics),
         ]

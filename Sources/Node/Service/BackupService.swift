@@ -36,7 +36,7 @@ package final class BackupService: Sendable {
     package func page(
         of partition: Int, _ request: BackupRequest, as grant: Grant, lease: MemoryLease
     ) async throws(ServiceError) -> BackupReply {
-        try rules.authorize(request.prefix, grant)
+        try rules.authorize(request.prefix, isPrefix: true, grant)
         let id = try await validatedPartition(partition)
         try await pageReads.enter(as: grant)
         defer { pageReads.leave(as: grant) }
@@ -71,7 +71,7 @@ package final class BackupService: Sendable {
 
     /// Makes the first component of the partition's future versions at least `counter`. Idempotent.
     package func raiseVersions(in partition: Int, to counter: Int, as grant: Grant) async throws(ServiceError) {
-        try rules.authorize([], isWrite: true, grant)
+        try rules.authorize([], isPrefix: true, isWrite: true, grant)
         guard Self.versionFloorRange.contains(counter) else {
             throw ServiceError(.badParameter, "the floor must be from 1 to 2^61")
         }

@@ -40,14 +40,14 @@ public final class KeyService: Sendable {
     /// - Parameter now: the time in milliseconds since 1970, for expiry.
     package init(
         node: any NodeService, maximumWatches: Int, maximumResponseBytes: Int = MemoryBudget.defaultLimit,
-        maximumRedisValueLength: Int = 0,
+        maximumRedisValueLength: Int = 0, sampler: RequestSampler = RequestSampler(),
         frontEndMetrics: @escaping FrontEndMetrics = { ([], []) }, now: @escaping @Sendable () -> UInt64
     ) {
         self.frontEndMetrics = frontEndMetrics
         self.node = node
         self.now = now
         name = node.name
-        rules = RequestRules(node: node, maximumRedisValueLength: maximumRedisValueLength, now: now)
+        rules = RequestRules(node: node, maximumRedisValueLength: maximumRedisValueLength, sampler: sampler, now: now)
         backups = BackupService(node: node, rules: rules)
         responseBudget = MemoryBudget(limit: maximumResponseBytes)
         watchLimit = StreamLimit(maximumWatches)
@@ -64,6 +64,20 @@ public final class KeyService: Sendable {
         status.counters += counters
         status.gauges += gauges
         return status
+    }
+
+    /// The number of partitions; `nil` if the node does not report it.
+    package var partitionCount: Int? { (node as? any KeyCounter)?.partitionCount }
+
+    /// Samples of the operations that this node's clients have recently requested, with their rates per second. They
+    /// include only keys that the grant covers. Unless it has admin permission, they name no address or other token.
+    package func recentOperations(as grant: Grant) -> [(sample: RequestSampler.Sample, rate: Double)] {
+        rules.sampler.recentSamples().compactMap { sample, rate in
+            guard grant.covers(sample.bytes), !Key(unchecked: sample.bytes).isProbe else { return nil }
+            guard grant.rights < .admin else { return (sample, rate) }
+            let token: String = sample.token == grant.name ? sample.token : ""
+            return (.init(sample.bytes, sample.subject, isWrite: sample.isWrite, token: token, address: ""), rate)
+        }
     }
 
     // MARK: Single keys
@@ -275,7 +289,7 @@ public final class KeyService: Sendable {
     package func watch(
         _ request: WatchRequest, as grant: Grant, isStillGranted: @escaping @Sendable () -> Bool
     ) async throws(ServiceError) -> AdmittedWatch {
-        try rules.authorize(request.prefix, grant)
+        try rules.authorize(request.prefix, isPrefix: request.key == nil, grant)
         let conditions = await node.status().conditions
         if let condition = conditions.first(where: { $0.code == .isolated || $0.code == .eventLoopBlocked }) {
             // If the controller forwarded this request, the code `.notReady` makes it try the next node.

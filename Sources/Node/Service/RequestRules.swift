@@ -1,3 +1,4 @@
+internal import KVLimits
 internal import KVNode
 internal import KVOperations
 internal import KVProtocols
@@ -14,24 +15,32 @@ final class RequestRules: Sendable {
         .badParameter, "the key's prefix is reserved for `kv status --probe`; use another key")
 
     let valueLimits: ValueLimits
+    let sampler: RequestSampler
     private let node: any NodeService
     private let now: @Sendable () -> UInt64
 
-    init(node: any NodeService, maximumRedisValueLength: Int, now: @escaping @Sendable () -> UInt64) {
+    init(
+        node: any NodeService, maximumRedisValueLength: Int, sampler: RequestSampler,
+        now: @escaping @Sendable () -> UInt64
+    ) {
+        self.sampler = sampler
         self.node = node
         self.now = now
         valueLimits = ValueLimits(ordinary: node.maximumValueLength, redis: maximumRedisValueLength)
     }
 
-    /// Checks that the grant allows the access.
-    /// - Parameter bytes: a key, or a prefix of keys.
-    func authorize(_ bytes: [UInt8], isWrite: Bool = false, _ grant: Grant) throws(ServiceError) {
+    /// Checks that the grant allows the access, and then counts the access for `kv top`.
+    /// - Parameter bytes: a key or, with `isPrefix`, a prefix of keys.
+    func authorize(_ bytes: [UInt8], isPrefix: Bool = false, isWrite: Bool = false, _ grant: Grant) throws(ServiceError)
+    {
         do throws(PermissionError) {
             if isWrite { try grant.require(.write) }
             try grant.require(covering: bytes)
         } catch {
             throw ServiceError(.forbidden, error.message)
         }
+        sampler.record(
+            .init(bytes, isPrefix ? .prefix : .key, isWrite: isWrite, token: grant.name, address: grant.address))
     }
 
     func check(_ operation: Operation, timeout: Int, _ grant: Grant) throws(ServiceError) {
@@ -90,14 +99,14 @@ final class RequestRules: Sendable {
     }
 
     func check(prefix: [UInt8], isWrite: Bool, timeout: Int, _ grant: Grant) throws(ServiceError) {
-        try authorize(prefix, isWrite: isWrite, grant)
+        try authorize(prefix, isPrefix: true, isWrite: isWrite, grant)
         try require(timeout, in: ServiceLimits.timeoutRange, "the timeout in milliseconds")
         // A partial character would match keys that the client cannot have meant.
         guard isUTF8(prefix) else { throw ServiceError(.badParameter, "the prefix is not valid UTF-8") }
     }
 
     func check(listing: ListingQuery, _ grant: Grant) throws(ServiceError) {
-        try authorize(listing.prefix, grant)
+        try authorize(listing.prefix, isPrefix: true, grant)
         try require(listing.limit, in: ServiceLimits.pageSizeRange, "the limit of a listing")
         if let delimiter = listing.delimiter {
             try require(delimiter.count, in: ServiceLimits.delimiterLengthRange, "the delimiter's length in bytes")

@@ -1,11 +1,12 @@
-import KVLimits
+package import KVLimits
 package import KVNode
 import Synchronization
 
-/// The totals of a node's listeners, for `/metrics`.
+/// The totals of a node's listeners, for `/metrics` and `/top`.
 package final class ListenerMetrics: Sendable {
     let connections = Atomic(0)
     let readOnlyConnectionLimit: ConnectionLimit
+    let sampler: RequestSampler
     let blockedClients = Atomic(0)
     let bufferBytes = Atomic(0)
     let commands = Atomic(0)
@@ -16,7 +17,10 @@ package final class ListenerMetrics: Sendable {
     let protocolErrors = Atomic(0)
     let droppedConnections = Atomic(0)
 
-    package init(maximumConnections: Int) { readOnlyConnectionLimit = ConnectionLimit(maximumConnections) }
+    package init(maximumConnections: Int, sampler: RequestSampler = RequestSampler()) {
+        readOnlyConnectionLimit = ConnectionLimit(maximumConnections)
+        self.sampler = sampler
+    }
 
     package var counters: [NodeStatus.Counter] {
         [

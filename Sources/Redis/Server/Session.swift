@@ -1,3 +1,4 @@
+import KVLimits
 import KVProtocols
 import KVRedisCommands
 import KVRedisExecutor
@@ -89,12 +90,24 @@ final class Session {
             return reject(arguments, error)
         }
         activity.record(call)
+        if call.command.handler != nil { listener.metrics.sampler.record(sample(of: call)) }
         do {
             if transaction.isOpen, let action = try handleInTransaction(call) { return action }
             return try run(call)
         } catch {
             return reply(Self.reply(for: error))
         }
+    }
+
+    /// A command counts as one operation, on one of its keys or else on the whole database.
+    private func sample(of call: Request.Call) -> RequestSampler.Sample {
+        let key: Key? = call.command.keys(in: call.arguments).randomElement().map {
+            // Shortened first, because a long key would be hashed.
+            KeyLayout.storedKey(Array($0.prefix(400)), in: listener.layout.spacePrefix(UInt64(database))).key
+        }
+        return RequestSampler.Sample(
+            listener.layout.prefix, key.map { .redis(key: $0.bytes) } ?? .prefix,
+            isWrite: call.command.mayWrite, token: credentials.grant?.name ?? "", address: address)
     }
 
     /// Applies the leader's response to the session's state, and returns the encoded reply for the client.

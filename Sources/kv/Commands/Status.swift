@@ -120,8 +120,9 @@ struct Nodes: AsyncParsableCommand {
         abstract: "List the nodes, problems first.",
         discussion: """
             KEYS and SIZE describe the node's backend. They lag by a few seconds, and include recently deleted keys. \
-            RESERVED is the further disk space of the journal and of the reserves for a full disk. REPLICAS counts the \
-            partitions that the node holds, and LEADING those of which it is the leader.
+            RESERVED is the further disk space of the journal and of the reserves for a full disk, and FREE what is \
+            left on that disk. REPLICAS counts the partitions that the node holds, and LEADING those of which it is \
+            the leader.
             """,
         aliases: ["members"])
 
@@ -170,14 +171,15 @@ extension NodeDocument {
 
     fileprivate func text(ofSize bytes: UInt64?) -> String {
         guard let bytes, hasCurrentMetrics else { return "-" }
-        return bytes < 1_024 ? "\(bytes) B" : BenchFormat.bytes(Double(min(bytes, 1 << 62)))
+        return ByteSize.text(bytes)
     }
 }
 
 extension NodesDocument {
     var table: Table {
         var table = Table(
-            "node", "state", "address", "backend", "keys", "size", "reserved", "replicas", "leading", "last seen",
+            "node", "state", "address", "backend", "keys", "size", "reserved", "free", "replicas", "leading",
+            "last seen",
             "reason")
         for node in nodes {
             let isDrained = node.state == .draining && node.replicas == 0
@@ -185,6 +187,7 @@ extension NodesDocument {
                 node.name, isDrained ? "drained" : node.state.rawValue, node.address, node.backendText,
                 node.hasCurrentMetrics ? BenchFormat.groupedDigits(Int64(clamping: node.keys)) : "-",
                 node.text(ofSize: node.bytesOnDisk), node.text(ofSize: node.bytesReserved),
+                node.text(ofSize: node.bytesFree),
                 String(node.replicas), String(node.leading),
                 node.lastHeartbeatMsAgo.map { "\(Wording.duration($0)) ago" } ?? "-",
                 node.reasons.joined(separator: "; "))

@@ -6,7 +6,7 @@ from harness.waiting import eventually
 
 PATHS = {
     # Sources/Node/HTTP/NodeRoutes.swift
-    "/ttl/{key}", "/count", "/session",
+    "/ttl/{key}", "/count", "/session", "/top",
     "/kv/{key}", "/kv/{key}/increment", "/keys", "/batch", "/txn", "/replicas", "/watch",
     "/backup", "/backup/page", "/backup/report", "/restore/floor",
     "/livez", "/readyz", "/health", "/metrics", "/version", "/whoami", "/openapi.json",
@@ -167,6 +167,8 @@ def prefixes(ask, node, prefix):
         ask("DELETE", "/keys" + empty, 400, "missing_parameter")
     ask("DELETE", "/keys?prefix=%C3", 400, "bad_parameter")
     ask("GET", "/count?cursor=no+cursor", 400, "bad_cursor")
+    ask("GET", f"/top?limit=100&node={node}", 200)
+    ask("GET", "/top?limit=0", 400, "bad_parameter")
 
 
 def transactions(ask, node, key):

@@ -9,6 +9,7 @@ from harness.http import request
 KEYS = [
     ("GET /count?prefix=jobs/", "reader writer jobs"),
     ("GET /count?prefix=job", "reader writer"),
+    ("GET /top", "reader writer jobs"),
     ("GET /ttl/other", "reader writer"),
     ("DELETE /ttl/other", "writer"),
     ("DELETE /ttl/jobs/1", "writer jobs"),

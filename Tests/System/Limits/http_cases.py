@@ -130,6 +130,7 @@ def bulk_cases(sizes):
             Request("/count?timeout=60000", needs="keys"),
             beyond(400, "bad_parameter", "/count?timeout=60001"),
         ],
+        "GET /top": [Request("/top?limit=100"), beyond(400, "bad_parameter", "/top?limit=101")],
         "DELETE /keys": [
             Request("/keys?prefix=doomed/&timeout=60000", needs="doomed"),
             beyond(400, "bad_parameter", "/keys?prefix=doomed/&timeout=60001"),

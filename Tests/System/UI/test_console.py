@@ -13,6 +13,7 @@ import test_model
 import test_overview
 import test_proxies
 import test_redis
+import test_usage
 from console import DEMO, open_console
 from page import Page
 
@@ -25,6 +26,7 @@ MODULES = (
     test_proxies,
     test_backends,
     test_redis,
+    test_usage,
     test_access,
     test_embedded,
     test_failures,

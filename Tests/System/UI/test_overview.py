@@ -248,7 +248,7 @@ def test_events_are_filtered(page):
 def test_nothing_sticks_out_of_narrow_and_wide_windows(page):
     key = "#/key/" + quote(page.sample(), safe="")
     node = page.fetch("/nodes")["nodes"][0]["name"]
-    for view in ("#/", "#/keys/", "#/all/", key, "#/nodes", f"#/nodes/{node}", "#/events"):
+    for view in ("#/", "#/keys/", "#/all/", key, "#/nodes", f"#/nodes/{node}", "#/usage", "#/events"):
         page.open(view)
         for width in (320, 380, 768, 830, 1400):
             page.browser.size(width, 900)

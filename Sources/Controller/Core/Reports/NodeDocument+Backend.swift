@@ -10,7 +10,7 @@ extension NodeDocument {
         let name = heartbeat.backendName ?? heartbeat.backend
         backendName = String(String.UnicodeScalarView(name.unicodeScalars.prefix(Self.maximumBackendNameLength)))
         bytesReusable = heartbeat.bytesReusable.map { min($0, heartbeat.bytesOnDisk) }
-        bytesReserved = heartbeat.bytesReserved
+        (bytesReserved, bytesFree) = (heartbeat.bytesReserved, heartbeat.bytesFree)
         gainsFromMigration = heartbeat.gainsFromMigration
         backendChange = heartbeat.backendChange.map { change in
             var document = BackendChangeDocument(

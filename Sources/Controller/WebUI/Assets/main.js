@@ -21,10 +21,11 @@ const views = {
   redis: () => import("./databases.js"),
   nodes: () => import("./nodes.js"),
   node: () => import("./node.js"),
+  usage: () => import("./usage.js"),
   events: () => import("./events.js"),
 };
 const sections = { all: "keys", colon: "keys", key: "keys", node: "nodes" };
-const titles = { overview: "Overview", keys: "Keys", redis: "Redis", nodes: "Nodes", events: "Events" };
+const titles = { overview: "Overview", keys: "Keys", redis: "Redis", nodes: "Nodes", usage: "Usage", events: "Events" };
 const connections = {
   connecting: "connecting",
   live: "live",

@@ -124,6 +124,7 @@ export function show(place, { name, signal }) {
         [`On disk${age}`, bytes(node.bytes_on_disk)],
         ["Reusable", node.bytes_reusable ? bytes(node.bytes_reusable) : null],
         ["Reserved", node.bytes_reserved ? bytes(node.bytes_reserved) : null],
+        [`Free${age}`, node.bytes_free === undefined ? null : bytes(node.bytes_free)],
         ["Replicas", number(node.replicas)],
         ["Leaders", number(node.leading)],
         ["Backend", backendOf(node)],

@@ -42,5 +42,5 @@ export function parse(hash) {
   const name = decoded(rest);
   if (view === "key" && name) return { view: "key", name };
   if (view === "nodes" && name) return { view: "node", name };
-  return { view: ["redis", "nodes", "events"].includes(view) ? view : "overview", name };
+  return { view: ["redis", "nodes", "usage", "events"].includes(view) ? view : "overview", name };
 }

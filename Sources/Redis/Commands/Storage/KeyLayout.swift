@@ -56,7 +56,7 @@ package struct KeyLayout: Hashable, Sendable {
 
     /// Builds the stored key for a Redis key: the prefix of its space, followed by the escaped key.
     /// - Returns: the stored key, and whether it was truncated. The record's value must then hold the full Redis key.
-    static func storedKey(_ key: Bytes, in spacePrefix: Bytes) -> (key: Key, isTruncated: Bool) {
+    package static func storedKey(_ key: Bytes, in spacePrefix: Bytes) -> (key: Key, isTruncated: Bool) {
         var bytes = Bytes()
         bytes.reserveCapacity(spacePrefix.count + min(key.count, maximumEscapedLength))
         bytes += spacePrefix

@@ -1,3 +1,4 @@
+import KVLimits
 import KVNode
 import KVOperations
 import KVProtocols
@@ -13,6 +14,8 @@ enum Load: String, CaseIterable {
     static let keys: Int = 2_048
     private static let inFlight: Int = 64
     private static let valueBytes: Int = 100
+    /// Samples as the HTTP service does for `kv top`. All operations count as one second's.
+    private static let sampler = RequestSampler { 0 }
 
     private final class Progress: Sendable {
         let finished = Atomic<Int>(0)
@@ -70,6 +73,7 @@ enum Load: String, CaseIterable {
     private func operation(_ number: Int) -> (Operation, PartitionID) {
         let key = Key(unchecked: Self.name(number))
         let partition: PartitionID = key.partition(of: Cluster.partitions)
+        Self.sampler.record(.init(key.bytes, .key, isWrite: self != .get, token: "", address: "127.0.0.1"))
         if self == .get { return (.get(key), partition) }
         let put: Operation = .put(key, value: Self.value(), expiresAt: 0, .none)
         guard self == .transaction else { return (put, partition) }
