@@ -22,6 +22,7 @@ class Load(NamedTuple):
     clients: int = CLIENTS
     depth: int = 1
     deployment: str = PLAIN
+    to_leader: bool = True
 
 
 class Case(NamedTuple):
@@ -34,6 +35,8 @@ LOADS = {
     "batch-put": Load(BATCH, "put"),
     "get": Load("http", "get"),
     "batch-get": Load(BATCH, "get"),
+    "any-put": Load("http", "put", to_leader=False),
+    "any-get": Load("http", "get", to_leader=False),
     "resp-set": Load("resp", "put"),
     "resp-pipeline": Load("resp", "put", depth=16),
     "resp-get": Load("resp", "get"),
@@ -54,7 +57,8 @@ LOADS = {
 def case(system: str, load: Load) -> Case | None:
     """The system's equivalent of one of kvstore's loads, if it has one."""
     if system == ETCD:
-        return Case(system, load._replace(protocol="grpc-multiplexed")) if load.protocol.startswith("http") else None
+        fastest = load._replace(protocol="grpc-multiplexed", to_leader=True)
+        return Case(system, fastest) if load.protocol.startswith("http") else None
     # Without other traffic, a WAITAOF can wait a second for the replicas' next periodic acknowledgement.
     if system == VALKEY and load.clients == 1:
         return None

@@ -180,7 +180,8 @@ class Systems(contextlib.ExitStack):
         return [master(cluster)[1]], b""
 
     def generate(self, cluster: Cluster, case: Case, seconds: float, ports: list[int], routes: bytes) -> Result:
-        protocol, what, clients, depth, _ = case.load
+        protocol, what, clients, depth, _, to_leader = case.load
+        routes = routes if to_leader else b""
         plan = {"what": what, "keys": self.given.keys, "seconds": seconds, "warm_up": seconds * WARM_UP_SHARE}
         if protocol == BATCH and case.system in self.unstreamed:
             protocol = "http-batch-unstreamed"

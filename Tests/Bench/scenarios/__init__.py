@@ -27,6 +27,7 @@ sys.path.extend([f"{ROOT}/Tests/System/Nemesis", f"{ROOT}/Sources/Clients/Python
 DEFAULT = "suite"
 NAMES = (DEFAULT, "compare", "availability", "backup", "choice", "controller", "idle", "import", "join")
 NAMES += ("compaction", "coordination", "locks", "profile", "redis-failover", "redis-protocol", "slow-links", "speed")
+NAMES += ("growth", "listings")
 
 
 def module(name):

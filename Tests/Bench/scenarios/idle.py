@@ -1,9 +1,11 @@
 """Compares binaries on many idle nodes: CPU, memory, failover time and the time to heal.
 
-Failover is the time until the surviving replicas lead all of the node's partitions. Healing follows the kill of one
-node, and includes the controller's delays for failure detection and replacement."""
+"busy" is the CPU time per node while the cluster serves 20 puts a second. Failover is the time until the surviving
+replicas lead all of the node's partitions. Healing follows the kill of one node, and includes the controller's delays
+for failure detection and replacement."""
 
 import os
+import random
 import statistics
 import time
 
@@ -11,7 +13,7 @@ import machine
 import options
 import report
 from probe import Probe
-from servers import Store
+from servers import Store, key_name
 
 PATIENCE = 600
 
@@ -48,15 +50,24 @@ def failover_seconds(probe, victim, fault):
     return probe.inject(fault).seconds_until(lambda: leading() >= wanted, "failover", PATIENCE)
 
 
+def cpu_share(store, seconds, puts_per_second):
+    before, began, count = sum(map(cpu_seconds, store.members)), time.monotonic(), 0
+    while (elapsed := time.monotonic() - began) < seconds:
+        if count < elapsed * puts_per_second:
+            count += 1
+            store.ask(f"/kv/{key_name(count)}", random.choice(store.members).name, "PUT", {"value": "v"})
+        time.sleep(0.01)
+    return (sum(map(cpu_seconds, store.members)) - before) / (time.monotonic() - began) / len(store.members)
+
+
 def row(given, folder, binary):
     settings = {} if given.replace_after_ms is None else {"replace_after_ms": given.replace_after_ms}
     store = Store(f"{folder}/kv", "lmdb", given.nodes, given.partitions, settings, binary=os.path.realpath(binary))
     nodes, probe = store.members, Probe(store)
     with store.running(PATIENCE):
         time.sleep(given.warm_up)
-        before, began = sum(map(cpu_seconds, nodes)), time.monotonic()
-        time.sleep(given.seconds)
-        cpu = (sum(map(cpu_seconds, nodes)) - before) / (time.monotonic() - began) / len(nodes)
+        cpu = cpu_share(store, given.seconds, 0)
+        busy = cpu_share(store, given.seconds, 20)
         memory = statistics.mean(machine.memory(node.pid)["resident"] for node in nodes) / report.MEBI
         paused = failover_seconds(probe, nodes[0].name, nodes[0].pause)
         nodes[0].resume()
@@ -64,9 +75,10 @@ def row(given, folder, binary):
         store.await_healthy(PATIENCE)
         killed = failover_seconds(probe, nodes[-1].name, nodes[-1].kill)
         healed = probe.seconds_until(lambda: store.has_replaced(nodes[-1].name), "re-replication", PATIENCE, 0.2)
-    return binary, f"{cpu:.2%}", f"{memory:.0f} MiB", f"{paused:.2f} s", f"{killed:.2f} s", f"{healed:.1f} s"
+    times = f"{paused:.2f} s", f"{killed:.2f} s", f"{healed:.1f} s"
+    return binary, f"{cpu:.2%}", f"{busy:.2%}", f"{memory:.0f} MiB", *times
 
 
 def measure(given, folder):
-    head = ["binary", "idle CPU per node", "memory", "failover, pause", "failover, kill", "healed"]
+    head = ["binary", "idle CPU per node", "busy", "memory", "failover, pause", "failover, kill", "healed"]
     report.show(head, (row(given, folder, binary) for binary in given.binaries))

@@ -1,11 +1,12 @@
 """Compares rates, CPU time and latency with an older binary, etcd, Redis and Valkey, in about seven minutes.
 
-Each kvstore cluster has three nodes. Values have 100 bytes, and every request goes to its leader. All clusters stay up,
+Each kvstore cluster has three nodes. Values have 100 bytes, and requests go to their leader. All clusters stay up,
 and one at a time is under load, in an order that alternates between rounds. One wrong response fails the run. The tls
 and far loads have their own clusters, which run afterwards and only if one of their loads is selected.
 
 loads:
   put, get                64 clients, each with one HTTP request in flight
+  any-put, any-get        the same with the clients spread over kv's nodes, which forward two thirds of the requests
   batch-put, batch-get    64 operations in flight, combined into at most two concurrent requests per node
   resp-set, resp-get      64 Redis connections, each with one command in flight
   resp-pipeline           64 Redis connections, each with a pipeline of 16 SETs; latency is per pipeline
