@@ -47,6 +47,8 @@ final class NodeCore {
         applicationMailbox: ApplicationWorker.Mailbox? = nil, watchInbox: WatchInbox = WatchInbox(),
         requestHeartbeat: @escaping @Sendable () -> Void = {}
     ) {
+        // The machines' retry intervals grow with the election timeout, and a retry must still find its read.
+        storage.prefetcher.keepReads(forAtLeast: settings.machine.electionTimeout * 5 / 2)
         context = CoreContext(settings: settings, storage: storage, logger: logger, clock: clock)
         cluster = ClusterState(stored, context: context)
         peers = Peers(links: links, boot: stored.identity.boot)

@@ -7,7 +7,7 @@ import KVProtocols
 struct PrefetchCache {
     /// How long a completed read is kept, in milliseconds. This is long enough that a retry by the replication protocol
     /// still finds the result, even after the longest retry interval.
-    static let lifetimeMilliseconds: UInt64 = 2_000
+    var lifetimeMilliseconds: UInt64 = 2_000
     static let maximumBytes = 16 << 20
     static let maximumEntries = 32_768
     /// The maximum number of flushed changes that are patched into a partition's prefetched scan pages. Sorting more
@@ -55,7 +55,7 @@ struct PrefetchCache {
         while bytes > Self.maximumBytes { evictOldest() }
         fetch.finish(with: response)
         let size = response.bytes
-        completed.append((fetch, size, now + Self.lifetimeMilliseconds))
+        completed.append((fetch, size, now + lifetimeMilliseconds))
         bytes += size
     }
 

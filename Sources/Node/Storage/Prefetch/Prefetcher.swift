@@ -45,6 +45,11 @@ package final class Prefetcher {
         pool = ReaderPool(backend, driver: driver, clock: clock, notify: notify)
     }
 
+    /// Keeps completed reads for at least this many milliseconds, within the limits of the cache.
+    package func keepReads(forAtLeast milliseconds: UInt64) {
+        cache.lifetimeMilliseconds = max(cache.lifetimeMilliseconds, milliseconds)
+    }
+
     func stop() { pool.take()?.stop() }
 
     /// Whether the backend's lookups are so slow that they should be prefetched.

@@ -22,6 +22,8 @@ enum SeedChecks {
             Check("listing-during-renewal") { try run(114, .crashes) },
             // Late heartbeats showed a working partition beyond a cut, where the test sent no request.
             Check("heartbeats-across-a-cut") { try run(208_922_335_000_105, .controllerLoss) },
+            // With longer timeouts, prefetched tombstones expired before each attempt to purge them.
+            Check("purge-with-scaled-timeouts") { try run(3, .listings) },
             Check("rolling-restart", aRollingRestartDisconnectsNoSubscriber),
             Check("determinism", aSeedRepeatsInAnotherProcess),
         ]
