@@ -102,7 +102,7 @@ import Testing
         )
         full.traffic?.disk = Traffic.Disk(size: 100, free: 50)
         (full.certificateEnd, full.caExpiry, full.unflushed, full.bytesReusable) = (1 << 31, 1 << 31, 1, 1)
-        full.bytesReserved = 1
+        (full.bytesReserved, full.bytesFree) = (1, 1)
         (full.unreachable, full.unnamed, full.setAside, full.policy) = ([NodeID(3)], [NodeID(3)], ["old"], .standard)
         full.corruption = CorruptionReport(quarantined: [PartitionID(1)], quarantines: 1, mismatches: 1)
         full.backendChange = BackendChange(id: 1, from: "lmdb", to: "lmdb")

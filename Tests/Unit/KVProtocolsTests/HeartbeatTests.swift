@@ -51,7 +51,7 @@ import Testing
         (heartbeat.pendingFence, heartbeat.settingsChecksum) = (27, 28)
         (heartbeat.backendChange, heartbeat.gainsFromMigration) = (BackendChange(id: 29, from: "a", to: "b"), true)
         (heartbeat.backendName, heartbeat.bytesReusable) = ("page", 30)
-        heartbeat.bytesReserved = 31
+        (heartbeat.bytesReserved, heartbeat.bytesFree) = (31, 39)
         var latency = LatencyReport(milliseconds: 31)
         let summary = LatencyReport.Summary(count: 32, p50: 33, p99: 34)
         (latency.commit, latency.read, latency.journalSync) = (summary, summary, summary)
