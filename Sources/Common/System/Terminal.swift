@@ -38,11 +38,18 @@ package enum Terminal {
     /// Prints an error to standard error, prefixed with `kv: `.
     package static func printError(_ text: String) { printDiagnostic("kv: " + printable(text, keepingNewlines: true)) }
 
-    /// The text with its control characters escaped, because the terminal would interpret them.
-    package static func printable(_ text: String, keepingNewlines: Bool = false) -> String {
-        let isPrintable = { (scalar: Unicode.Scalar) in
-            !(scalar.value < 0x20 || 0x7F...0x9F ~= scalar.value) || (keepingNewlines && scalar == "\n")
+    /// Whether a terminal would interpret the character instead of showing it. Directional overrides are included,
+    /// because they reorder the rest of the line.
+    package static func isControl(_ scalar: Unicode.Scalar) -> Bool {
+        switch scalar.value {
+        case 0..<0x20, 0x7F...0x9F, 0x202A...0x202E, 0x2066...0x2069: true
+        default: false
         }
+    }
+
+    /// The text with its control characters escaped.
+    package static func printable(_ text: String, keepingNewlines: Bool = false) -> String {
+        let isPrintable = { (scalar: Unicode.Scalar) in !isControl(scalar) || (keepingNewlines && scalar == "\n") }
         if text.unicodeScalars.allSatisfy(isPrintable) { return text }
         var result = ""
         for scalar in text.unicodeScalars {

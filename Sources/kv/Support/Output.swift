@@ -36,22 +36,23 @@ enum Output {
         return Array(line.utf8)
     }
 
-    /// Formats a JSON document with a final newline. JSON allows DEL and C1 control characters in strings; on a
-    /// terminal they are replaced with equivalent JSON escapes.
+    /// Formats a JSON document with a final newline. JSON allows some control characters in strings; on a terminal they
+    /// are replaced with equivalent JSON escapes.
     static func json(_ bytes: [UInt8], isTerminal: Bool = Output.isTerminal) -> [UInt8] {
         let document = bytes.last == UInt8(ascii: "\n") ? bytes : bytes + [UInt8(ascii: "\n")]
         guard isTerminal else { return document }
-        return Array(
-            escaped(String(decoding: document, as: UTF8.self)) { ($0.count == 1 ? "\\u000" : "\\u00") + $0 }.utf8)
+        let text = String(decoding: document, as: UTF8.self)
+        return Array(escaped(text) { "\\u" + String(repeating: "0", count: 4 - $0.count) + $0 }.utf8)
     }
 
     /// Escapes control characters other than newlines and tabs.
     private static func escaped(_ text: String, as escape: (_ hex: String) -> String = { "\\u{\($0)}" }) -> String {
         var result = ""
         for scalar in text.unicodeScalars {
-            switch scalar.value {
-            case 0...8, 0x0B...0x1F, 0x7F...0x9F: result += escape(String(scalar.value, radix: 16))
-            default: result.unicodeScalars.append(scalar)
+            if Terminal.isControl(scalar), scalar != "\n", scalar != "\t" {
+                result += escape(String(scalar.value, radix: 16))
+            } else {
+                result.unicodeScalars.append(scalar)
             }
         }
         return result

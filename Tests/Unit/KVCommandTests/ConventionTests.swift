@@ -125,6 +125,9 @@ import Testing
         #expect(Output.row([[107], value], isTerminal: true) == Array("k\t\\u{1b}\\u{9}\\u{9b}\n".utf8))
         #expect(Output.row([[107], [255]], isTerminal: false) == [107, 9, 255, 10])
         #expect(Output.json(Array("\"\u{9B}\"".utf8), isTerminal: true) == Array("\"\\u009b\"\n".utf8))
+        let reversing = Array("a\u{202E}b".utf8)
+        #expect(Output.row([reversing], isTerminal: true) == Array("a\\u{202e}b\n".utf8))
+        #expect(Output.json(reversing, isTerminal: true) == Array("a\\u202eb\n".utf8))
     }
 
     @Test func `a dry run requests only the plan`() async throws {
