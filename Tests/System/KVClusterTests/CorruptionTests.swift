@@ -66,17 +66,18 @@ import Testing
         }
     }
 
-    @Test func `a single node reports corruption and leaves its data in place`() async throws {
+    @Test func `a single node reports corruption and leaves its data unchanged`() async throws {
         var settings = ClusterSettings()
         settings.backends = ["lmdb"]
         try await Cluster.with(settings) { cluster in
             #expect(try await cluster.node("worker1").put("key", "value").status == 200)
             #expect(await cluster.stop("worker1") == 0)
             try corrupt("lmdb", of: "worker1", in: cluster)
+            let database = URL(fileURLWithPath: "\(cluster.directory)/data/worker1/data.mdb")
+            let before = try Data(contentsOf: database)
             let result = try await cluster.failing("node", "--name", "worker1", "--config", cluster.configuration)
             #expect(result.status == 1 && result.errors.contains("corrupt"), "\(result.errors)")
-            let kept = try FileManager.default.contentsOfDirectory(atPath: "\(cluster.directory)/data/worker1")
-            #expect(kept.contains("data.mdb"))
+            #expect(try Data(contentsOf: database) == before)
             await cluster.destroyAll()
         }
     }

@@ -132,17 +132,21 @@ import Testing
         #expect(code { try backend.retryingOnReuse { () throws(StorageError) in throw corruption } } == .damaged)
     }
 
-    @Test func `a read that always overlaps with file reuse still completes`() throws {
-        var reads = 0
+    @Test func `a read that always overlaps with file reuse completes, and makes the next batch wait`() throws {
+        var blockedBatches: [Bool] = []
         let key = try Key("a")
         try backend.put(key, [1], 1)
-        let value = try backend.retryingOnReuse { () throws(StorageError) -> [UInt8]? in
-            reads += 1
+        let value = try backend.retryingOnReuse { [backend] () throws(StorageError) -> [UInt8]? in
+            // A batch starts by taking this lock, on another thread.
+            let results = try Threads.collectResults(1) { _ throws(StorageError) -> Bool in
+                backend.writerState.withLockIfAvailable { _ in false } ?? true
+            }
+            blockedBatches.append(try results[0].get())
             backend.reuseCount.add(1, ordering: .relaxed)
             return try backend.value(key)
         }
         #expect(value == [1])
-        #expect(reads > 1)
+        #expect(blockedBatches.count > 1 && blockedBatches.firstIndex(of: true) == blockedBatches.count - 1)
     }
 
     /// Each value contains its key and version. The versions that a reader sees never decrease.

@@ -12,8 +12,9 @@ import Testing
     }
 
     @Test(arguments: ["", "http://", "ftp://h:1", "http://a:1,http://b:1", "http://h:1/#/keys", "http://h:1 x"])
-    func `an invalid address is rejected`(_ text: String) {
-        #expect(throws: StoreError.self) { try ServerAddress(text) }
+    func `the error for an invalid address quotes it`(_ text: String) {
+        let error = #expect(throws: StoreError.self) { try ServerAddress(text) }
+        #expect(error?.description.contains(text.hasPrefix("ftp") ? text : "\"\(text)\"") == true)
     }
 
     @Test(arguments: [

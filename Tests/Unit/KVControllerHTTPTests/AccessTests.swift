@@ -51,14 +51,17 @@ import HTTPTypes
         }
     }
 
-    @Test func `tokens are forwarded to the node, and an admin token cannot send heartbeats`() async throws {
+    /// The suite `credentials` checks which certificates can.
+    @Test func `tokens are forwarded to the node, and no token can send heartbeats`() async throws {
         try await Self.withGuardedCluster {
             (cluster: Cluster, node: FakeNode, fields: [String: (String, String)]) async throws in
             let field = fields["write", default: ("", "")]
             #expect(try await cluster.request(.get, "/kv/a", [field]).status == 200)
             #expect(node.seen.withLock { $0.last?.headers[.authorization] } == field.1)
-            let admin = fields["admin", default: ("", "")]
-            #expect(try await cluster.request(.post, "/internal/heartbeat", [admin], body: "{}").status == 403)
+            for token in fields.values {
+                #expect(try await cluster.request(.post, "/internal/heartbeat", [token], body: "{}").status == 403)
+            }
+            #expect(try await cluster.request(.post, "/internal/heartbeat", body: "{}").status == 401)
         }
     }
 }

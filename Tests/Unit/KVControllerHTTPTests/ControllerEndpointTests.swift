@@ -225,7 +225,7 @@ import Testing
         }
     }
 
-    @Test func `the web console is served with an ETag`() async throws {
+    @Test func `the web console and its assets are served with ETags`() async throws {
         try await withCluster { (cluster: Cluster) async throws in
             let page = try await cluster.request(.get, "/")
             #expect(page.status == 200)
@@ -233,6 +233,11 @@ import Testing
             #expect(page.headers["cache-control"] == "no-cache")
             let tag = try #require(page.headers["etag"])
             #expect(try await cluster.request(.get, "/", [("If-None-Match", tag)]).status == 304)
+            for path in ["/main.js", "/base.css"] {
+                let own = try #require(try await cluster.request(.get, path).headers["etag"])
+                #expect(try await cluster.request(.get, path, [("If-None-Match", own)]).status == 304)
+                #expect(try await cluster.request(.get, path, [("If-None-Match", tag)]).status == 200)
+            }
             #expect(try await cluster.request(.head, "/").body.isEmpty)
             #expect(try await cluster.request(.put, "/", body: "x").status == 405)
             #expect(try await cluster.request(.get, "/..%2fetc/passwd").status == 404)

@@ -24,7 +24,9 @@ import Testing
     @Test func theFirstMapWaitsTenSecondsForMissingNodesAndThenUsesAMajority() async throws {
         var cluster = try FakeCluster(four)
         try cluster.stop("worker4")
-        try await cluster.run(11_500)
+        try await cluster.run(9_500)
+        #expect(await cluster.controller.clusterMap == nil)
+        try await cluster.run(2_000)
         #expect(try await cluster.map().nodes.count == 3)
         // The missing one joins later and gets its share.
         try cluster.start("worker4")

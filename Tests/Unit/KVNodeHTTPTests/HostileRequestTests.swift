@@ -66,7 +66,7 @@ import Testing
         }
     }
 
-    @Test func `oversized raw and JSON values are rejected with 413`() async throws {
+    @Test func `oversized raw and JSON values get 413, with or without a length`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             let large = String(repeating: "v", count: 5_000_000)
             #expect(try await http("PUT", "/kv/a", body: large).status == 413)
@@ -74,6 +74,13 @@ import Testing
             let one = try await http("PUT", "/kv/a", body: String(repeating: "v", count: (1 << 20) + 1))
             #expect(one.status == 413)
             #expect(one.headers["content-type"] == "application/problem+json")
+            for (type, body) in [("text/plain", large), ("application/json", "{\"value\":\"\(large)\"}")] {
+                let head = "PUT /kv/a HTTP/1.1\r\nHost: x\r\nConnection: close\r\nContent-Type: \(type)\r\n"
+                let chunks = "\(String(body.utf8.count, radix: 16))\r\n\(body)\r\n0\r\n\r\n"
+                let response = try await http.sendRaw(
+                    Array((head + "Transfer-Encoding: chunked\r\n\r\n" + chunks).utf8))
+                #expect(RawHTTP.parse(String(decoding: response, as: UTF8.self))?.status == 413)
+            }
             #expect(node.operations.isEmpty)
         }
     }

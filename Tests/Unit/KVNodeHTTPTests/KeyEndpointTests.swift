@@ -61,13 +61,16 @@ import Testing
             let before = wallMilliseconds()
             _ = try await http.json("PUT", "/kv/a?timeout=250", #"{"value":"/wA=","encoding":"base64","ttl":1.5}"#)
             _ = try await http("PUT", "/kv/b?ttl=60", ["Content-Type": "text/plain"], body: "raw")
-            guard case .put(_, let value, let expiry, _) = node.operations[0] else {
+            guard case .put(_, let value, let expiry, _) = node.operations[0],
+                case .put(_, let raw, let rawExpiry, _) = node.operations[1]
+            else {
                 Issue.record("no put")
                 return
             }
             #expect(value == [0xFF, 0x00])
             #expect(expiry >= before + 1_500)
             #expect(expiry <= wallMilliseconds() + 1_500)
+            #expect(raw == Array("raw".utf8) && before + 60_000...wallMilliseconds() + 60_000 ~= rawExpiry)
             #expect(node.script.withLock { $0.timeouts } == [250, 5_000])
         }
     }

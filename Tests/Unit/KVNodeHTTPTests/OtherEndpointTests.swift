@@ -200,13 +200,14 @@ import Testing
         }
     }
 
-    @Test func `an address in use is reported as an error`() async throws {
+    @Test func `the error for an address in use names it`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             let second = NodeHTTPServer(
                 service: node, host: "127.0.0.1", port: http.port,
                 eventLoopGroup: MultiThreadedEventLoopGroup.singleton,
                 logger: Logger(label: "test"))
-            await #expect(throws: HTTPServerError.self) { try await second.run() }
+            let error = await #expect(throws: HTTPServerError.self) { try await second.run() }
+            #expect(error?.description.hasPrefix("127.0.0.1:\(http.port) is in use") == true)
         }
     }
 }

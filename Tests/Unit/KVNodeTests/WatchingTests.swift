@@ -125,6 +125,25 @@ import Testing
         try await cluster.end(members)
     }
 
+    /// The versions of another cluster can look valid here, and would hide or repeat changes.
+    @Test func anotherClustersCursorIsIgnored() async throws {
+        let cluster = try TestCluster(nodes: 3)
+        let members = try await cluster.startSettled()
+        let (first, watching) = listen(members[1].node)
+        try await eventually("it may begin") { first.resets == 1 }
+        watching.cancel()
+        var cursor = try #require(first.heard.withLock { $0.cursor })
+        cursor.cluster ^= 1
+        try await put(members[0].node, "earlier", "1")
+        let (second, watchingAgain) = listen(members[1].node, after: cursor)
+        try await eventually("it starts with a reset") { second.resets == 1 }
+        try await put(members[0].node, "later", "2")
+        try await eventually("the later change arrives") { second.values["later"] == ["2"] }
+        #expect(second.values["earlier"] == nil)
+        watchingAgain.cancel()
+        try await cluster.end(members)
+    }
+
     @Test func aWatcherDisconnectedForTooLongGetsAReset() async throws {
         let cluster = try TestCluster(nodes: 3)
         let members = try await cluster.startSettled()

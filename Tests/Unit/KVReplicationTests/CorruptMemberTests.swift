@@ -73,12 +73,15 @@ import Testing
         #expect(script.record(x, on: 2) == nil)
     }
 
-    @Test func aSingleNodeWithAFullDiskStillServesReads() {
+    @Test func aSingleNodeWithAFullDiskServesReadsButAcknowledgesNoWrite() {
         let script = Script(nodes: 1, members: [1])
         script.elect()
         #expect(script.ask(.put(x, "a"))?.version != nil)
         script.stuckDisks = [NodeID(1)]
         script.run(milliseconds: 5_000)
         #expect(script.ask(.get(x))?.text == "a")
+        let write = script.ask(.put(y, "b"), at: NodeID(1))
+        script.run(milliseconds: 5_000)
+        #expect(script.responses[write]?.version == nil)
     }
 }

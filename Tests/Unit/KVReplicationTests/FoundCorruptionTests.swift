@@ -91,12 +91,16 @@ import Testing
         #expect(script.ask(.get(x))?.text == "newer")
     }
 
-    @Test func `a single member sends no queries for a corrupt record`() {
+    @Test func `a single member sends no queries for a corrupt record, which stays unknown`() {
         let script = script(members: [1])
         script.stores[NodeID(1)]?.corrupt(x, wholly: false)
         script.step(NodeID(1), .corruptRecord(x))
         script.step(NodeID(1), .turnEnd)
         #expect(script.bag.isEmpty)
+        let read = script.ask(.get(x), at: NodeID(1))
+        script.run(milliseconds: 5_000)
+        #expect(script.responses[read] == nil, "neither a value nor its absence is known")
+        #expect(script.ask(.get(y))?.text == "other")
     }
 }
 

@@ -24,7 +24,7 @@ import Testing
         #expect(script.ask(.get(x))?.text == "b")
     }
 
-    @Test func aPartitionKeepsALeaderIfTheHandoverFromAFullDiskFails() {
+    @Test func aLeaderWithAFullDiskStaysIfItsHandoverFails() {
         let script = Script()
         script.elect()
         #expect(script.ask(.put(x, "a"))?.version != nil)
@@ -32,7 +32,7 @@ import Testing
         script.step(NodeID(1), .disk(isFull: true))
         script.loses = { if case .handOver = $0.outgoing.message { true } else { false } }
         script.run(milliseconds: 10_000)
-        #expect(script.leader != nil)
+        #expect(script.leader == NodeID(1))
         #expect(script.ask(.get(x))?.text == "a")
     }
 

@@ -176,7 +176,7 @@ import Testing
     }
 
     /// Only the leader, whose disk is slow to respond, has a record of the key, so it was never chosen.
-    @Test func aKeyThatOnlyTheLeaderHasIsReadAsAbsent() {
+    @Test func aKeyThatOnlyTheLeaderHasIsOverwrittenAndReadAsAbsent() {
         let script = Script()
         script.elect()
         let response = readWhereTheLeaderAloneHoldsANewerOne(script)
@@ -184,6 +184,7 @@ import Testing
             Issue.record("\(String(describing: response)) instead of nothing")
             return
         }
+        for node in 1...3 as ClosedRange<UInt32> { #expect(script.record(x, on: node)?.isTombstone == true) }
     }
 
     /// As in the system partition.

@@ -186,6 +186,31 @@ import Testing
         #expect(Self.values(try changes(script, after: upTo)) == [])
     }
 
+    /// A leader may write the older value again under a new version, which watchers get as a repeat.
+    @Test(arguments: [[1], [2, 1]] as [[UInt32]])
+    func anOlderRecordThatReplacesACorruptOneIsNotDelivered(leaders: [UInt32]) throws {
+        let script = Script()
+        script.elect()
+        script.ask(.put(x, "older"))
+        let position = try begin(script)
+        script.loses = { if case .accept = $0.outgoing.message { true } else { false } }
+        script.ask(.put(x, "alone"))
+        script.stores[NodeID(1)]?.corrupt(x, wholly: false)
+        script.step(NodeID(1), .resign)
+        script.loses = { _ in false }
+        for leader in leaders {
+            script.handOver(to: leader)
+            script.run(milliseconds: 3_000)
+        }
+        #expect(script.leader == NodeID(1) && script.ask(.get(x))?.text == "older")
+        switch try changes(script, after: position) {
+        case .lost: break
+        case .reported(let found, _):
+            #expect(found.allSatisfy { $0.record.version > position && $0.record.value == Array("older".utf8) })
+        case let other: Issue.record("\(other) instead of changes or a reset")
+        }
+    }
+
     /// A replacement in progress may never be chosen. It is not reported, but the change that it replaces is.
     @Test func anInFlightWriteDoesNotHideTheChangeThatItReplaces() throws {
         let script = Script()

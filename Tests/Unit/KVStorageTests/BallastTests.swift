@@ -145,7 +145,9 @@ import Testing
         #expect(try accepted(withFreeBytes: 2 << 20) == 4)
     }
 
-    @Test func `a flush of deletes on a full disk gets space from the ballast`() throws {
+    @Test func `a flush of deletes on a full disk gets space from the ballast, and further deletes are accepted`()
+        throws
+    {
         let disk = SimulatedDisk()
         disk.state.withLock { $0.space = Self.spacious }
         let backend = FakeBackend()
@@ -165,6 +167,13 @@ import Testing
         while let event = events.next() { storage.handle(event) }
         #expect(storage.isDiskLow && storage.degradation?.code == .full)
         #expect(try pieces(disk) == 24)
+        #expect(storage.spacePolicy(for: 100).decideAsLeader(write: .init(.deletes, bytes: 100)) == .accept)
+        #expect(storage.spacePolicy(for: 100).decideAsLeader(write: .init(.values, bytes: 100)) == .full)
+        storage.put(PartitionID(0), try Key("next"), record(try Key("next"), 2, nil), replacing: nil)
+        storage.commit()
+        storage.journal.runWhileBusy()
+        while let event = events.next() { storage.handle(event) }
+        #expect(storage.durablePosition == storage.appendedPosition)
         storage.abandon()
     }
 
