@@ -102,7 +102,7 @@ EXTENDED = [
     conformance("sqlite-formats", "slow", "^sqlite-", {}),
     conformance("lax", "slow", "^lax$", {}),
     # Only a debug build checks assertions and exclusive access. Consecutive seeds select each profile in turn.
-    Program(name="cluster-simulation-debug", groups="extended", line=".build/debug/kv-cluster-sim run 0...32"),
+    Program(name="cluster-simulation-debug", groups="extended", line=".build/debug/kv-cluster-sim run 0...34"),
     backends("broken-backends", "extended", only=BROKEN),
     Swift(name="library-parity", groups="extended", target="KVStoreTests", only="ParityTests/"),
 ]

@@ -19,6 +19,7 @@ struct HeartbeatLoop: @unchecked Sendable {
         process.put(
             .report { report in
                 var heartbeat = process.exchange.heartbeat(from: report)
+                heartbeat.level = process.releaseLevel
                 heartbeat.unreachable = process.endpoint.unreachable
                 heartbeat = network.tamperer?.alter(heartbeat) ?? heartbeat
                 if process.exchange.session.holdingsRecipient != nil {

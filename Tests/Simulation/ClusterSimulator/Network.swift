@@ -19,6 +19,8 @@ final class Network {
     /// The bytes per second of each connection that is opened from now on; `nil` is unlimited.
     var bandwidth: UInt64?
     var tamperer: MessageMutator?
+    /// Sees each message, with the name of its recipient.
+    var onSend: ((PeerMessage, String) -> Void)?
     /// The bytes that connections with a bandwidth have carried.
     fileprivate(set) var carriedBytes = 0
     /// The values that leaders have sent to followers.
@@ -151,10 +153,13 @@ final class Endpoint: PeerLinks, @unchecked Sendable {
     }
 
     func send(_ messages: [PeerMessage], to node: NodeID) {
-        guard let connection = links.first(where: { $0.peer.id == node })?.outgoing, connection.isEstablished else {
-            return
+        guard let link = links.first(where: { $0.peer.id == node }), let connection = link.outgoing,
+            connection.isEstablished
+        else { return }
+        for message in messages {
+            record(message, to: node)
+            network.onSend?(message, link.peer.name)
         }
-        for message in messages { record(message, to: node) }
         let messages = network.tamperer.map { messages.flatMap($0.alter) } ?? messages
         if let wire = connection.wire { wire.send(messages) } else { transmit(messages, over: connection) }
     }

@@ -15,6 +15,8 @@ final class NodeHost: @unchecked Sendable {
 
     let name: String
     var copy: Copy?
+    /// The highest cluster level of the installed release, which applies from the next start.
+    var releaseLevel: Int
     private(set) var drive: Drive
     private(set) var process: NodeProcess?
     private(set) var listener: RedisListener?
@@ -30,6 +32,7 @@ final class NodeHost: @unchecked Sendable {
         self.controller = controller
         self.network = network
         self.time = time
+        releaseLevel = scenario.firstLevel
         drive = Drive(scenario, host: name, time: time)
     }
 
@@ -59,6 +62,7 @@ final class NodeHost: @unchecked Sendable {
         do {
             let process = try NodeProcess(settings, scenario: scenario, drive: drive, network: network, time: time)
             self.process = process
+            process.releaseLevel = releaseLevel
             process.discardData = { [weak self] in self?.wipe(downFor: 0) }
             process.endpoint.copy = copy
             if copy == nil { controller.attach(process) }

@@ -20,6 +20,8 @@ final class NodeProcess: @unchecked Sendable {
     let endpoint: Endpoint
     let exchange: HeartbeatExchange
     let drive: Drive
+    /// The highest cluster level that its heartbeats announce.
+    var releaseLevel: Int = ClusterLevel.newest
     /// The core wants the next heartbeat early.
     var isHurried = false
     /// Its heartbeats are lost.

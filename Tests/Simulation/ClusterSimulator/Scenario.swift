@@ -48,10 +48,12 @@ enum ClusterProfile: String, CaseIterable {
     case watches
     /// Mostly deletes and listings, on nodes whose timeouts differ. Known runs of tombstones must hold no value.
     case listings
+    /// Start at an older cluster level, with a `RollingUpgrade` during the faults.
+    case upgrades, embeddedUpgrades
 
     var hasControlPorts: Bool {
         Self.allCases.drop { $0 != .embedded }.prefix { $0 != .rollback }.contains(self)
-            || self == .embeddedCopies || self == .emptyFounders || self == .embeddedPartial
+            || [.embeddedCopies, .emptyFounders, .embeddedPartial, .embeddedUpgrades].contains(self)
     }
     var hasRedis: Bool {
         [.redis, .redisFailovers, .laxRedis, .redisEvents, .redisHandOvers, .fullRedis].contains(self)
@@ -84,6 +86,9 @@ enum ClusterProfile: String, CaseIterable {
             ]
         case .watches: [.linkReset, .gracefulRestart, .drain, .isolation, .oneWayPartition, .crash, .slowWrites]
         case .listings: [.crash, .crash, .isolation, .powerCut, .drain, .wipe, .slowReads]
+        case .upgrades:
+            [.crash, .powerCut, .blackout, .isolation, .oneWayPartition, .controllerCrash, .drain, .wipe, .fullDisk]
+        case .embeddedUpgrades: [.activeCrash, .interruptedCommit, .powerCut, .isolation, .drain, .wipe]
         case .zones: [.zoneOutage, .zoneOutage, .crash, .drain, .wipe]
         case .redisFailovers: [.crash, .powerCut, .gracefulRestart, .isolation, .oneWayPartition, .linkReset]
         case .redisEvents: Self.redisFailovers.faults + [.slowReads, .slowWrites, .hungWrites]
@@ -113,6 +118,8 @@ struct Scenario {
     let names: [String]
     let policy: ReplicationPolicy
     let profile: ClusterProfile
+    /// The cluster level of the release that the nodes start with.
+    let firstLevel: Int
     let partitions: Int
     let keys: [Key]
     let faults: [ClusterFault]
@@ -130,6 +137,10 @@ struct Scenario {
 
     init(_ profile: ClusterProfile, seed: UInt64, random: inout KVSimulator.Random) {
         self.profile = profile
+        let oldestLevel = profile.hasControlPorts ? ClusterLevel.embeddedController : ClusterLevel.oldest
+        firstLevel =
+            profile == .upgrades || profile == .embeddedUpgrades
+            ? random.pick(Array(oldestLevel..<ClusterLevel.newest)) : ClusterLevel.newest
         policy =
             if profile == .policies {
                 Self.policies[Int(seed % UInt64(Self.policies.count))]

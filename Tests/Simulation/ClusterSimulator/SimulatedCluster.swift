@@ -98,6 +98,7 @@ final class SimulatedCluster {
     private func run(_ profile: ClusterProfile) {
         time.trace("\(scenario)")
         controller.afterTick = HealthOracle(self).check
+        let upgrade = scenario.firstLevel < ClusterLevel.newest ? RollingUpgrade(self) : nil
         controller.start()
         for host in hosts { host.start() }
         // The founder first waits for an existing cluster, and the faults should hit the steps after that wait.
@@ -108,6 +109,7 @@ final class SimulatedCluster {
         let filler = scenario.space.map { DiskFiller(self, space: $0) }
         filler?.start()
         let watchers = profile == .watches ? HubWatchers(self) : nil
+        upgrade?.start()
         let injector = runFaults(with: redis)
         if scenario.space?.hasLargeValues == false { redis?.backlog?.drain(on: hosts) }
         filler?.check()
@@ -115,7 +117,7 @@ final class SimulatedCluster {
             followAdvice()
             if scenario.profile.hasControlPorts { injector.embedded.finishCommands(draining: injector.draining) }
             if scenario.profile.hasControlPorts, controller.map?.system == nil { return "there is no system partition" }
-            return missingResponse ?? redis?.unfinishedWork ?? filler?.missingReserve
+            return missingResponse ?? redis?.unfinishedWork ?? filler?.missingReserve ?? upgrade?.problem
                 ?? problem(draining: injector.draining)
         }
         if let redis, time.violations.isEmpty {
@@ -266,7 +268,7 @@ final class SimulatedCluster {
         }
         let members = processes.filter { membership.contains($0.core.cluster.me) }
         guard let policy = controller.map?.policy, !membership.isJoint, members.count == policy.replicas,
-            membership.quorum == policy.quorum
+            membership.quorum == (controller.map?.level == ClusterLevel.oldest ? nil : policy.quorum)
         else { return "has the replicas \(TraceFormat.text(membership))" }
         guard let leader = members.first(where: { $0.core.replicas[partition]?.machine.isSynced == true }) else {
             return "has no leader whose followers are in sync"

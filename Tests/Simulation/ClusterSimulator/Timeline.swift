@@ -90,7 +90,7 @@ enum Activity: String, CaseIterable {
     case reads, writes, failedConditions, transactions, listings, backups, watchedChanges, refusals, unknownOutcomes
     case forwards, detours, redirects, rejectedGreetings, prefetches, purges, moves, quarantines, slowRecoveries
     case fullRejections, deletesOnFullDisks, removalsOnFullDisks, redisKeptSubscribers
-    case tombstoneRuns, listedGroups
+    case tombstoneRuns, listedGroups, rejectedFinalizations, finalizationsUnderFaults
     case renewals, keptExpiries, hubChanges, hubResets, hubResumesWithinDeliveries
     case rollbacks, rejectedCopies, emptyFounders, splitValues
     case systemMoves, relayedMaps, unknownCommits, rejectedCommits, recoveries
