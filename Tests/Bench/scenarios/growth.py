@@ -1,7 +1,7 @@
 """Measures how the rates of puts and gets grow with the number of nodes.
 
 Each node gets the same CPU quota, so that a few cores can stand in for many small machines. That needs root and the
-`cpu` controller of cgroup v1. Requests go to any node, from 32 clients per node, for 20,000 keys with 100-byte values.
+`cpu` controller of cgroup v1. Requests go to any node, from 20 clients per node, for 20,000 keys with 100-byte values.
 Use a release build and an otherwise idle machine."""
 
 import argparse
@@ -25,7 +25,7 @@ PERIOD_MICROSECONDS = 20_000
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("--nodes", nargs="+", type=int, default=[3, 6, 12], help="(3 6 12)")
+    parser.add_argument("--nodes", nargs="+", type=int, choices=range(3, 13), default=[3, 6, 12], help="(3 6 12)")
     options.number(parser, "--percent", 12, "of a core, for each node", minimum=5)
     options.number(parser, "--rounds", 3)
     options.number(parser, "--seconds", 4.0, "per load, after a warm-up", minimum=0.1)
@@ -67,7 +67,7 @@ def measure(given: argparse.Namespace, folder: str) -> None:
             for node in store.members:
                 quotas.enter_context(quota(node.pid, given.percent))
             for load in reversed(LOADS):
-                found = generator.generate(store, load, KEYS, given.seconds, 1, "http", clients=32 * nodes)
+                found = generator.generate(store, load, KEYS, given.seconds, 1, "http", clients=20 * nodes)
                 rates[load] = found["per_second"]
         return rates
 
