@@ -52,7 +52,7 @@ RELEASE = $(shell Sources/Packaging/release-flags)
 
 .PHONY: demo
 demo: debug-kv ## Start a local cluster on the debug binary, which builds quickly [CONFIG=configs/mixed.json]
-	@echo 'This cluster is unoptimized. That of `make up` is about ten times as fast, and takes longer to build.'
+	@echo 'This cluster is unoptimized. That of `make up` is six to ten times as fast, and takes longer to build.'
 	exec .build/debug/kv up $(if $(CONFIG),--config '$(CONFIG)')
 
 .PHONY: build
