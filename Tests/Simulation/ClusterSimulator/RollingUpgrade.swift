@@ -63,7 +63,9 @@ final class RollingUpgrade {
             return time.count(.rejectedFinalizations)
         }
         if time.isInjectingFaults { time.count(.finalizationsUnderFaults) }
-        for host in outdatedHosts where cluster.controller.map?.node(named: host.name) != nil {
+        // A host that has just been upgraded may still run its old process.
+        for host in cluster.hosts where host.process?.releaseLevel ?? host.releaseLevel < ClusterLevel.newest {
+            guard cluster.controller.map?.node(named: host.name) != nil else { continue }
             time.fail(.invariants, "the upgrade was finalized without \(host.name)")
         }
     }
