@@ -124,6 +124,36 @@ def test_a_file_is_uploaded_unchanged_and_its_expiry_can_change(page):
     assert page.get(key) | {"version": ""} == stored | {"version": ""}
 
 
+def test_a_save_waits_for_a_file_that_is_still_being_read(page):
+    key, path = page.sample(), pathlib.Path(page.cluster.folder, "slow-upload")
+    path.write_text("from the file")
+    page.open_key(key)
+    before = page.get(key)
+    page.browser.run(
+        """{ const read = Blob.prototype.arrayBuffer;
+          Blob.prototype.arrayBuffer = function () {
+            return new Promise((resolve, reject) => {
+              window.pending = { finish: () => resolve(read.call(this)), fail: () => reject(new Error('unplugged')) };
+            });
+          };
+        }"""
+    )
+
+    def save_while_reading(ending):
+        page.browser.run("window.pending = null")
+        page.upload(path)
+        page.wait("window.pending")
+        page.click("#save")
+        page.browser.run(f"window.pending.{ending}()")
+
+    save_while_reading("fail")
+    page.see("#editor-warning", "unplugged")
+    assert page.get(key) == before
+    save_while_reading("finish")
+    page.see("#done", "Saved")
+    assert page.get(key)["value"] == "from the file"
+
+
 def test_a_rename_keeps_a_source_that_changes_after_the_copy(page):
     key = page.sample()
     page.open_key(key)

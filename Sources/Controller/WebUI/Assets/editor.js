@@ -67,6 +67,8 @@ function checkJson(field, place, actions) {
 function valueTools({ field, load, isTyped }, warning) {
   const formatButton = button("Format JSON", format, { id: "format", hidden: field.hidden });
   const changed = () => field.form.dispatchEvent(new Event("input"));
+  let latestFile = null;
+  let reading = null;
 
   function format() {
     if (!checkJson(field, warning)) return;
@@ -74,19 +76,31 @@ function valueTools({ field, load, isTyped }, warning) {
     changed();
   }
 
-  async function upload(file) {
-    if (isTyped() && !(await confirmDiscard())) return;
+  /** Resolves to whether the file has replaced the value. Of two files that are read at once, the later choice wins. */
+  async function read(file) {
+    latestFile = file;
     try {
       if (file.size > largestFile) throw new Error(`A value can have at most ${size(largestFile)}.`);
-      load(new Uint8Array(await file.arrayBuffer()), visible(file.name));
+      const content = new Uint8Array(await file.arrayBuffer());
+      if (file !== latestFile) return false;
+      load(content, visible(file.name));
       formatButton.hidden = field.hidden;
       changed();
+      return true;
     } catch (error) {
       showNotice(warning, { tone: "bad", title: `Cannot upload ${visible(file.name)}`, detail: error.message });
+      return false;
     }
   }
 
-  return { buttons: [formatButton, ...filePicker(upload)], upload };
+  async function upload(file) {
+    if (isTyped() && !(await confirmDiscard())) return;
+    reading = read(file);
+    await reading;
+    if (file === latestFile) reading = null;
+  }
+
+  return { buttons: [formatButton, ...filePicker(upload)], upload, reading: () => reading };
 }
 
 /** `onSave({bytes, expiry})` is called with valid input, and not again until it has finished. */
@@ -99,7 +113,7 @@ export function valueEditor({ record, onSave, onCancel }) {
   const warning = el("div", { id: "editor-warning", aria: { role: "alert" } });
   const save = el("button", { type: "submit", className: "primary", id: "save" }, record ? "Save" : "Create");
   const title = el("h2", {}, el("label", { htmlFor: "value" }, record ? "New value" : "Value"));
-  const { buttons, upload } = valueTools(value, warning);
+  const { buttons, upload, reading } = valueTools(value, warning);
   const controls = el(
     "fieldset",
     {},
@@ -119,6 +133,8 @@ export function valueEditor({ record, onSave, onCancel }) {
   }
 
   async function submit() {
+    // Until a file has been read, the editor holds the old value, which must not be saved in its place.
+    if (reading() && !((await reading()) && form.isConnected)) return;
     if (controls.disabled || !expiry.reportValidity()) return;
     const isJson = wasJson || (!record && /^\s*(?:\{\s*"|\[\s*[{"])/.test(field.value));
     const anyway = button("Save anyway", saveAnyway, { id: "save-anyway" });
