@@ -51,13 +51,7 @@ struct Leadership: Sendable {
     var commitDelay = CommitDelay()
 
     var transactions = Transactions()
-
-    // Tombstones to be purged.
-    var tombstones = TombstoneQueue()
-    /// An upper bound for the versions of all purged tombstones.
-    var purgedUpTo: Version
-    var tombstonesQueriedAt: UInt64
-    var tombstoneSearch = TombstoneSearch()
+    var tombstones: TombstonePurger
 
     /// The change log, which exists while the partition is being watched.
     var changeLog: ChangeLog?
@@ -67,13 +61,12 @@ struct Leadership: Sendable {
         let memberCount = replica.electorate.nodes.count
         ballot = candidacy.ballot
         ownBit = replica.ownBit
-        purgedUpTo = Version(ballot: candidacy.ballot, sequence: 0)
         digestAtElection =
             replica.electorate.index(of: replica.localNode).flatMap { candidacy.digests[$0] } ?? turn.store.digest
         electedAt = turn.now
         confirmation = ConfirmationRounds(memberCount: memberCount, now: turn.now)
         peers = [PeerProgress](repeating: PeerProgress(), count: memberCount)
-        tombstonesQueriedAt = turn.now
+        tombstones = TombstonePurger(ballot: candidacy.ballot, now: turn.now)
         digestsComparedAt = turn.now
         transactions.maximumBytes = replica.settings.maximumTransactionBytes
         for (index, digest) in candidacy.digests {
@@ -128,7 +121,7 @@ struct Leadership: Sendable {
             if version.ballot == ballot { handleAccepted(version.sequence, by: index, of: &replica, in: &turn) }
         case .copiedAll(let round):
             peers[index].resendWindow.recordResponse()
-            guard let copied = acknowledgeCopies(round, by: index, now: turn.now) else { return }
+            guard let copied = repair?.acknowledgeCopies(round, by: index, now: turn.now) else { return }
             for entry in copied where entry.version.ballot == ballot {
                 handleAccepted(entry.version.sequence, by: index, of: &replica, in: &turn)
             }
@@ -172,8 +165,7 @@ struct Leadership: Sendable {
         tickSync(of: &replica, in: &turn)
         startSyncIfPossible(of: &replica, in: &turn)
         tickRepair(of: &replica, in: &turn)
-        tickTombstoneSearch(of: &replica, in: &turn)
-        purgeDueTombstones(of: &replica, in: &turn)
+        tickTombstones(of: &replica, in: &turn)
         transferLeadershipIfUnfit(of: &replica, now: turn.now)
         dropLogIfUnwatched(now: turn.now)
     }

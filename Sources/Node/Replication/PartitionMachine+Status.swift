@@ -84,9 +84,7 @@ extension PartitionMachine {
         if let sync = leadership?.sync {
             return WalkPosition(buckets: sync.bucketsToWalk, after: sync.walkPosition, isFinished: sync.isWalkFinished)
         }
-        return leadership?.repair.map { repair in
-            WalkPosition(buckets: repair.bucketsToWalk, after: repair.walkPosition, isFinished: repair.isWalkFinished)
-        }
+        return leadership?.repair?.walk
     }
 
     /// Describes each violated invariant of the leader's state. The result is empty if the state is consistent, or if

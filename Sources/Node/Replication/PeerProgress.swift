@@ -55,7 +55,7 @@ extension Leadership {
         }
         queryResponses = ResponseProgress()
         sync?.sentAt = 0
-        repair?.sentAt = 0
+        repair?.resendSoon()
         confirmation.resendSoon()
     }
 
