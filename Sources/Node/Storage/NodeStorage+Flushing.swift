@@ -46,9 +46,7 @@ extension NodeStorage {
     /// 10 ms.
     public func tick(nowMilliseconds now: UInt64) {
         flushSchedule.tick(nowMilliseconds: now, appendedPosition: appendedPosition)
-        unflushedBytesBeforeFull =
-            diskCondition == .writable
-            ? view.unflushedJournalBytes : min(unflushedBytesBeforeFull, view.unflushedJournalBytes)
+        space.tick(isDiskWritable: diskCondition == .writable)
         startFlushIfDue()
         pauseScrubIfBusy()
         degradationReasons.expireOversizedWrite(nowMilliseconds: nowMilliseconds)
@@ -165,7 +163,7 @@ extension NodeStorage {
         flushedPosition = position
         flushInProgress.set(false)
         degradationReasons.setFlushError(nil)
-        checkForLowDisk()
+        space.checkForLowDisk(reasons: &degradationReasons)
         journal.release(upTo: position)
     }
 }

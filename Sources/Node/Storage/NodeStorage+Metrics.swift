@@ -65,40 +65,10 @@ extension NodeStorage {
     }
 
     /// The disk's free and reserved space; `nil` if the disk does not report its size.
-    package var freeSpace: FreeSpace? {
-        guard let space = directory.ballast.lastMeasurement else { return nil }
-        let journalMetrics = journal.metrics
-        return FreeSpace(
-            free: space.freeBytes, reusable: reusableBytes, diskReserve: Int(clamping: diskReserve),
-            unflushed: view.unflushedJournalBytes, unjournaled: stagedBytes - journalMetrics.durableEntryBytes,
-            journalAllocated: journalMetrics.preallocatedBytes,
-            journalReserveLeft: journalMetrics.remainingReserveBytes,
-            journalReserveCapacity: journalMetrics.reserveCapacityBytes,
-            acceptedWhileFull: view.unflushedJournalBytes - unflushedBytesBeforeFull, ballast: space.ballastBytes,
-            ballastFileSize: reserveUnitBytes,
-            usedBallast: directory.ballast.usedBytes, isBallastShort: directory.ballast.isShort)
-    }
-
-    /// The space that is available for new replicas; see `Heartbeat.bytesForMoves`.
-    private var bytesForMoves: Int? {
-        guard backend.capabilities.durable, let space = freeSpace,
-            let volume = directory.ballast.lastMeasurement?.volumeBytes
-        else {
-            return nil
-        }
-        return MoveSpace.availableBytes(in: space, segmentBytes: settings.segmentBytes, volumeBytes: volume)
-    }
+    package var freeSpace: FreeSpace? { space.freeSpace(stagedBytes: stagedBytes) }
 
     /// Whether storing this many bytes of records for a new replica is certain to leave space for the clients' writes.
-    package func hasSpaceForMove(ofBytes size: Int) -> Bool {
-        guard let bytes = bytesForMoves, let space = freeSpace else { return true }
-        return moveSpace.admits(size, available: bytes, in: space, stagedBytes: stagedBytes)
-    }
-
-    private var diskReserve: UInt64 {
-        Reserves.diskReserveBytes(
-            configured: settings.reserveBytes, volumeBytes: directory.ballast.lastMeasurement?.volumeBytes ?? 0)
-    }
+    package func hasSpaceForMove(ofBytes size: Int) -> Bool { space.admitsMove(of: size, stagedBytes: stagedBytes) }
 
     /// Updates the measurements in `freeSpace`, which are otherwise a second or two old. Makes a few system calls.
     package func measureFreeSpace() { directory.ballast.measureFreeSpace() }
@@ -139,9 +109,9 @@ extension NodeStorage {
         let backend = try flusher.statistics(refreshing: shouldRefresh)
         if shouldRefresh {
             journal.changeSpares(.check)
-            moveSpace.recordStatisticsRequest(stagedBytes: stagedBytes)
+            space.recordStatisticsRequest(stagedBytes: stagedBytes)
         }
-        updateSpaceState(backend)
+        space.update(backend, reasons: &degradationReasons)
         degradationReasons.setBackendNotice(backend.notice)
         return StorageStatistics(
             backend: backend, overlayEntries: view.overlayEntryCount,
@@ -153,41 +123,6 @@ extension NodeStorage {
             reservedBytes: metrics.totalSegmentBytes + metrics.spareBytes + UInt64(directory.ballast.presentBytes),
             missingReserveBytes: self.backend.capabilities.durable
                 ? UInt64(metrics.missingReserveBytes + directory.ballast.usedBytes) : 0,
-            bytesForMoves: bytesForMoves.map { UInt64(moveSpace.reportedBytes(available: $0)) })
-    }
-
-    /// Checks whether free space has dropped below the disk reserve. Call this after a flush, which measures the free
-    /// space, because a burst of writes can use up the reserve between two calls of `statistics`.
-    func checkForLowDisk() {
-        guard backend.capabilities.durable, !isDiskLow, let space = directory.ballast.lastMeasurement else { return }
-        let bytes = UInt64(space.freeBytes) + UInt64(reusableBytes)
-        if bytes < diskReserve { degradationReasons.updateFreeSpace(bytes, reserve: diskReserve) }
-    }
-
-    /// Updates the low-space state and the journal's spare files from the backend's statistics.
-    ///
-    /// Reusable space inside the backend's files counts as free, because writes that fit into it need no new disk
-    /// space, and deletes free only this kind of space.
-    private func updateSpaceState(_ metrics: BackendStatistics) {
-        reusableBytes = Int(clamping: metrics.bytesReusable)
-        let bytes = metrics.bytesFree + metrics.bytesReusable
-        let reserve = diskReserve
-        guard backend.capabilities.durable else { return }
-        degradationReasons.hasFewInodes = directory.ballast.lastMeasurement?.isShortOfInodes == true
-        let journalMetrics: JournalThread.Metrics = journal.metrics
-        if journalMetrics.missingSpareBytes > 0,
-            metrics.bytesFree >= reserve + reserve / 4 + UInt64(clamping: 2 * journalMetrics.missingSpareBytes)
-        {
-            journal.changeSpares(.add)
-        }
-        guard reserve > 0 else { return }
-        let stored = metrics.bytesOnDisk - min(metrics.bytesReusable, metrics.bytesOnDisk)
-        degradationReasons.updateFreeSpace(bytes, reserve: reserve, storedBytes: stored)
-        // Delete the journal's spare files only if deleting keys has not freed enough space, and the spare files' space
-        // would restore the disk reserve. In all other cases the journal keeps them, because it could not allocate them
-        // again on a full disk.
-        if degradationReasons.isLowAfterDeletes, bytes + journalMetrics.spareBytes >= reserve {
-            journal.changeSpares(.remove)
-        }
+            bytesForMoves: space.bytesForMoves(stagedBytes: stagedBytes))
     }
 }

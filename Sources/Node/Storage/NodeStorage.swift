@@ -116,12 +116,7 @@ public final class NodeStorage {
     /// The error while a call to the backend is hung, and otherwise `nil`. No `StorageEvent` reports a hang.
     public var backendHangError: StorageError? { degradationReasons.hangDegradation }
     var degradationReasons: DegradationReasons
-    /// The free bytes inside the backend's files at the last call of `statistics`.
-    var reusableBytes = 0
-    /// The accounting of the disk space that is available for new replicas.
-    var moveSpace = MoveSpace()
-    /// The number of unflushed bytes that were accepted before the disk became full.
-    var unflushedBytesBeforeFull = 0
+    var space: SpaceAccount
     /// The time after which a backend batch is considered hung. By default a batch has at most 512 records, or 4,096 at
     /// the highest urgency (`FlushPacing.urgentBatchFactor`), so no working disk takes this long.
     var batchTimeout = Duration.seconds(5)
@@ -224,6 +219,7 @@ public final class NodeStorage {
             try journal.finish(flushedPosition: nil)
             throw error
         }
+        space = SpaceAccount(settings: settings, ballast: ballast, journal: journal, view: view)
         flushInProgress = FlushInProgressFlag(!view.active.isEmpty)
         var search: ExpirySearch?
         do {

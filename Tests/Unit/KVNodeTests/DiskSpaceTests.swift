@@ -27,7 +27,9 @@ import Testing
 
     @Test func `reusable space helps the backend but not the journal`() throws {
         let node = try SteppedCore()
-        node.storage.reusableBytes = 8 << 20
+        node.storage.space.update(
+            BackendStatistics(keys: 0, bytesOnDisk: 8 << 20, bytesFree: 0, bytesReusable: 8 << 20),
+            reasons: &node.storage.degradationReasons)
         node.setFreeBytes(500 << 10)
         #expect(node.storage.freeSpace?.hasSpace(600 << 10) == false)
         node.setFreeBytes(700 << 10)
@@ -207,7 +209,7 @@ import Testing
     /// Stores transaction records as if they had arrived before the disk was full.
     private func begun(_ register: Register, in partitions: ClosedRange<UInt16>, on node: SteppedCore) {
         for partition in partitions { node.storage.save(PartitionID(partition), register) }
-        node.storage.unflushedBytesBeforeFull = node.storage.view.unflushedJournalBytes
+        node.storage.space.tick(isDiskWritable: true)
         node.run()
     }
 

@@ -25,6 +25,7 @@ final class NodeCore {
     let inbox: PeerInbox
     let integrityChecker: IntegrityChecker
     let operations: OperationRunner
+    private let expiry: ExpiryDeleter
     let shutdown: Shutdown
     let reads: LocalReads
     private let applications: Applications
@@ -64,6 +65,8 @@ final class NodeCore {
             rollbackGuard: rollbackGuard)
         integrityChecker = IntegrityChecker(context: context, replicas: replicas)
         operations = OperationRunner(context: context, cluster: cluster, peers: peers, replicas: replicas, disk: disk)
+        expiry = ExpiryDeleter(
+            context: context, cluster: cluster, peers: peers, replicas: replicas, disk: disk, operations: operations)
         shutdown = Shutdown(
             context: context, cluster: cluster, peers: peers, replicas: replicas, operations: operations)
         reads = LocalReads(
@@ -153,7 +156,7 @@ final class NodeCore {
         disk.monitor.tick()
         rollbackGuard.tick()
         guard cluster.rejectionReason == nil, rollbackGuard.allowsElections else { return }
-        operations.deleteExpired()
+        expiry.deleteExpired()
         repairLimiter.tick(replicas, hasNoClientLoad: operations.hasNoClientLoad, now: context.now)
         integrityChecker.planChecks()
         if rollbackGuard.allowsSystemVotes { systemReplica.tick() }
@@ -322,7 +325,7 @@ final class NodeCore {
         case .unverified(let partition): integrityChecker.checkIntegrity(partition, isUrgent: false)
         case .lookupFailed(let key, let request): integrityChecker.handleFailedLookup(key, foundBy: request)
         case .scrubbed(let pass): integrityChecker.recordScrubPass(pass)
-        case .expired(let partition, let keys): for key in keys { operations.deleteExpired(key, in: partition) }
+        case .expired(let partition, let keys): for key in keys { expiry.deleteExpired(key, in: partition) }
         case .failed(let error):
             context.logger.critical(
                 "storage failed: this node acknowledges no writes until it is restarted",

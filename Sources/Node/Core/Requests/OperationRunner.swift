@@ -4,17 +4,8 @@ import KVStorage
 import KVPeers
 
 /// Runs operations from start to finish: admits them, executes or forwards them as `Router` decides, and delivers their
-/// outcomes. It also deletes expired keys, which come from two sources: the in-memory `ExpiryQueue`, and the storage's
-/// background search for expired keys.
+/// outcomes.
 final class OperationRunner {
-    /// The maximum number of expiry deletes in flight, applied separately to the expiry queue and the expiry search. It
-    /// is limited because clients' operations queue behind these deletes.
-    private static let maximumExpiryDeletes = 1_024
-    /// The number of keys after which a tick stops taking keys from the expiry queue.
-    private static let expiryVisitsPerTick = 4_096
-    /// The maximum number of expired keys per tick of which this node reminds their leaders; see `deleteExpired()`.
-    private static let expiryRemindersPerTick = 32
-    private static let expiryTimeoutMilliseconds: UInt64 = 5_000
     /// This many milliseconds after the last client operation, background work is assumed to delay no client.
     private static let clientIdleMilliseconds: UInt64 = 500
     /// How long a write by a partition's application (such as Redis) may wait for the write buffer to be flushed. The
@@ -30,11 +21,6 @@ final class OperationRunner {
     private var router: Router
     private var prefetch = OperationPrefetch()
     private var largePrefetch: LargeTransactionPrefetch
-    /// The keys from the expiry queue that are being deleted.
-    private var deletingFromQueue: Set<Key> = []
-    /// The keys from the expiry search that are being deleted. They are counted separately, so that the search's
-    /// backlog does not delay the deletes from the expiry queue.
-    private var deletingFromSearch: Set<Key> = []
     /// The rejection that all further operations receive during a shutdown.
     private var shutdownRejection: OperationRejection?
     /// When this node last received client traffic: an operation, or a record that another node's leader replicated for
@@ -117,6 +103,15 @@ final class OperationRunner {
             }
             begin(partition, operation, deadline: deadline, from: .batch(completion, id: id))
         }
+    }
+
+    /// Starts a read that no client requested. It does not slow down repairs as client traffic does.
+    func beginBackgroundRead(
+        _ key: Key, in partition: PartitionID, deadline: UInt64, completion: @escaping (Outcome) -> Void
+    ) {
+        let savedTrafficTime = lastClientTrafficAt
+        begin(partition, .get(key), deadline: deadline, from: .internalRead(completion))
+        lastClientTrafficAt = savedTrafficTime
     }
 
     func retryWaiting() {
@@ -286,9 +281,6 @@ final class OperationRunner {
             countTraffic(finishedOperation)
             completion(id, OperationResult(outcome: finishedOperation.outcome, leader: cluster.name(of: leader)))
         case .internalRead(let completion):
-            if case .get(let key) = finishedOperation.pending.operation, deletingFromQueue.remove(key) == nil {
-                deletingFromSearch.remove(key)
-            }
             completion(finishedOperation.outcome)
         case .application(_, let completion):
             completion(finishedOperation.outcome)
@@ -335,58 +327,6 @@ final class OperationRunner {
                 traffic.reads[latencyBucket] += 1
             }
         }
-    }
-
-    // MARK: Expired keys
-
-    /// Deletes the expired keys in the expiry queue. For partitions that another node leads, reminds that leader
-    /// instead.
-    func deleteExpired() {
-        var (reminders, visited) = (0, 0)
-        let limit = context.prefetcher.isSlow ? Self.maximumExpiryDeletes / 4 : Self.maximumExpiryDeletes
-        while deletingFromQueue.count < limit, visited < Self.expiryVisitsPerTick,
-            let expired = replicas.expiryQueue.takeExpired(at: context.wallTime, limit: limit - deletingFromQueue.count)
-        {
-            visited += expired.count
-            for (key, retries) in expired {
-                let partition = key.partition(of: context.settings.partitions)
-                guard let leader = replicas[partition]?.machine.leader else { continue }
-                if leader == me {
-                    guard mayDeleteExpired(key, in: partition) else { continue }
-                    deletingFromQueue.insert(key)
-                    readExpired(key, in: partition)
-                } else if retries.nonzeroBitCount == 1, reminders < Self.expiryRemindersPerTick, !disk.rejectsWrites {
-                    // A leader that has restarted since the write does not have the key in its queue. Followers remind
-                    // the leader with a read, at doubling intervals, and ignore the reply.
-                    reminders += 1
-                    let read = PeerRequest.operation(
-                        partition, .get(key), timeoutMilliseconds: UInt32(Self.expiryTimeoutMilliseconds))
-                    peers.post(.request(id: peers.newID(), read), to: leader)
-                }
-            }
-        }
-    }
-
-    /// Deletes a key that the expiry search has found. If `maximumExpiryDeletes` such deletes are already in flight,
-    /// the key is left for the search's next pass.
-    func deleteExpired(_ key: Key, in partition: PartitionID) {
-        guard deletingFromSearch.count < Self.maximumExpiryDeletes, mayDeleteExpired(key, in: partition) else { return }
-        deletingFromSearch.insert(key)
-        readExpired(key, in: partition)
-    }
-
-    private func mayDeleteExpired(_ key: Key, in partition: PartitionID) -> Bool {
-        guard !deletingFromQueue.contains(key), !deletingFromSearch.contains(key) else { return false }
-        return replicas[partition]?.machine.isSynced == true && !disk.rejectsWrites
-    }
-
-    /// Deletes an expired key by reading it: a read on the leader turns an expired value into a tombstone.
-    private func readExpired(_ key: Key, in partition: PartitionID) {
-        // Restore the time of the last client traffic. No client requested this read, so it must not slow down repairs
-        // as client traffic does.
-        let savedTrafficTime = lastClientTrafficAt
-        begin(partition, .get(key), deadline: now + Self.expiryTimeoutMilliseconds, from: .internalRead { _ in })
-        lastClientTrafficAt = savedTrafficTime
     }
 
     /// Returns a description of each violated invariant. Call it at the end of a turn.

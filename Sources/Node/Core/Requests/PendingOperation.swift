@@ -30,7 +30,7 @@ struct PendingOperation {
         case detour(NodeID, id: UInt64)
         /// This node itself, as the leader: a read barrier for a listing or a backup, or a read that deletes an expired
         /// key.
-        case internalRead(@Sendable (Outcome) -> Void)
+        case internalRead((Outcome) -> Void)
         /// The application (such as Redis) of a partition that this node leads under the given ballot.
         case application(Ballot, (Outcome) -> Void)
 
