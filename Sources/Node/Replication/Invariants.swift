@@ -1,5 +1,5 @@
-/// Collects violations of invariants. Only tests and the simulator check invariants, because a server must not trap on
-/// a peer's message.
+/// Collects violations of the invariants that only tests and the simulator check, because they are costly or a peer's
+/// message could break them. Servers check those of `SafetyViolation`.
 struct Invariants {
     private(set) var violations: [String] = []
 

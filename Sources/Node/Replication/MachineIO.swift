@@ -65,6 +65,7 @@ public struct Turn<Store: ReplicaStore> {
 
     /// Sends a message without waiting for the disk.
     mutating func send(_ message: Message, to node: NodeID, _ header: Header) {
+        require(!message.isVote, else: .voteBeforeSync)
         output.immediate.append(Outgoing(to: node, header: header, message: message))
     }
 
@@ -72,6 +73,12 @@ public struct Turn<Store: ReplicaStore> {
     /// delivered only then.
     mutating func sendWhenDurable(_ message: Message, to node: NodeID, _ header: Header) {
         output.afterPersist.append(Outgoing(to: node, header: header, message: message))
+    }
+
+    /// A safety check. If it fails, the step's messages and responses are withheld; see `Output.violation`.
+    @inline(__always)
+    mutating func require(_ holds: Bool, else violation: SafetyViolation) {
+        if !holds, output.violation == nil { output.violation = violation }
     }
 
     /// Responds to a client.
@@ -106,6 +113,9 @@ public struct Output: Sendable {
     public var hasWatchEvents = false
     /// Set when the step's `applied` messages are not urgent, so the disk sync that must precede them may be delayed.
     public var mayWait: Bool = false
+    /// Set when a safety check has failed. The rest of the output is then empty. The caller must not make the step's
+    /// changes durable, and must not step the machine again.
+    package internal(set) var violation: SafetyViolation?
 
     public struct Reply: Hashable, Sendable {
         public var id: UInt64
@@ -129,6 +139,7 @@ public struct Output: Sendable {
         statusChanged = false
         hasWatchEvents = false
         mayWait = false
+        violation = nil
     }
 }
 

@@ -22,6 +22,7 @@ public struct PartitionMachine: Sendable {
     /// for its leader to switch to that membership.
     var pendingMembership: (membership: Membership, until: UInt64)?
 
+    private var monitor: SafetyMonitor
     var random: SplitMix64
     /// The time of the last contact with a live leader.
     var lastLeaderContactAt: UInt64
@@ -74,6 +75,7 @@ public struct PartitionMachine: Sendable {
         store: some ReplicaStore
     ) {
         replica = ReplicaState(node: node, policy: policy, settings: settings, store: store)
+        monitor = SafetyMonitor(fences: replica.header)
         random = SplitMix64(seed: seed)
         lastLeaderContactAt = now
         nextElectionAt = now
@@ -86,6 +88,16 @@ public struct PartitionMachine: Sendable {
     /// (bounded by the pending work) and inputs that process one page of a key-by-key comparison of replicas (bounded
     /// by the page size).
     public mutating func step(_ input: Input, in turn: inout Turn<some ReplicaStore>) {
+        let firstVote: Int = turn.output.afterPersist.count
+        apply(input, in: &turn)
+        monitor.checkMember(replica.header, firstVote: firstVote, in: &turn)
+        if leadership?.report(to: &monitor, of: replica, in: &turn) == nil { monitor.recordNotLeading() }
+        guard let violation = turn.output.violation else { return }
+        turn.output.removeAll()
+        turn.output.violation = violation
+    }
+
+    private mutating func apply(_ input: Input, in turn: inout Turn<some ReplicaStore>) {
         switch input {
         case .message(let from, let header, let message):
             receive(message, header, from: from, in: &turn)

@@ -8,6 +8,9 @@ extension NodeStorage {
         switch event {
         case .durable(let position):
             guard failure == nil, position > durablePosition else { return }
+            guard position < (sealedFrames.first ?? currentFrame).firstPosition else {
+                return halt(because: "the journal reported position \(position) as durable before it was submitted")
+            }
             durablePosition = position
             journal.updatePacing()
             startPendingJob()
@@ -15,6 +18,10 @@ extension NodeStorage {
             // are durable (see `mergeBlockedFlush`). During a stream of deletes, this may be the only such moment.
             if degradationReasons.flushErrorCode != nil { startFlushIfDue() }
         case .flushed(let position):
+            guard position >= flushedPosition, position <= durablePosition else {
+                return halt(
+                    because: "a flush ended at position \(position), outside \(flushedPosition) to \(durablePosition)")
+            }
             finishFlush(at: position)
             startFlushIfDue()
         case .failed(let error):

@@ -94,9 +94,11 @@ extension NodeStorage {
     /// Passes the staged entries to the journal's thread, where all waiting entries share one write and one sync. Cheap
     /// if nothing is staged.
     public func commit() {
+        // After a failed safety check the journal still works, but the staged entries cannot be trusted.
+        guard failure == nil else { return }
         if !currentFrame.isEmpty { sealedFrames.append(currentFrame) }
         if !sealedFrames.isEmpty {
-            let reusable: JournalFrame? = journal.submit(sealedFrames).flatMap { failure == nil ? $0 : nil }
+            let reusable: JournalFrame? = journal.submit(sealedFrames)
             sealedFrames.removeAll(keepingCapacity: true)
             reusable?.reset(firstPosition: appendedPosition + 1)
             currentFrame = reusable ?? JournalFrame(firstPosition: appendedPosition + 1)

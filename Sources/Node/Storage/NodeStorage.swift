@@ -78,6 +78,7 @@ public final class NodeStorage {
     let view: StorageView
     let journal: JournalThread
     let flusher: FlusherThread
+    let notify: @Sendable (StorageEvent) -> Void
     /// The scrub's thread; `nil` when scrubbing is turned off.
     let scrub: ScrubThread?
     /// The background search for expired values. It is set at the end of `init`.
@@ -185,6 +186,7 @@ public final class NodeStorage {
         self.settings = settings
         self.directory = directory
         self.backend = backend
+        self.notify = notify
         unappliedWrites = UnappliedWrites(minimumBytes: directory.ballast.fileBytes)
         usesFilePerRecord = backend.capabilities.durable && !backend.capabilities.atomicBatches
         degradationReasons = DegradationReasons(path: directory.path)

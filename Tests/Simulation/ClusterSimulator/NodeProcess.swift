@@ -140,6 +140,7 @@ final class NodeProcess: @unchecked Sendable {
         (mailbox, isTurnScheduled) = ([], false)
         drive.updateFreeSpace()
         endpoint.blockedUntil = time.now + drive.measuring { core.turn(batch) }
+        if let error = storage.failure, error.isSafetyViolation { time.fail(.safetyChecks, "\(name): \(error)") }
         for text in core.checkInvariants() { time.fail(.invariants, "\(name): \(text)") }
         checkTombstoneRuns()
         if core.integrityChecker.quarantineCount > 0, !drive.wasCorrupted {

@@ -20,6 +20,8 @@ public struct Violation: Hashable, Sendable, CustomStringConvertible {
         case watching
         /// A leader's internal state is consistent after every step.
         case invariants
+        /// None of the checks that servers run fails.
+        case safetyChecks
         /// When faults end, all members converge to the same intact records, and other nodes to none.
         case convergence
         /// When faults end, there is a leader, moves finish, and operations get responses within a time limit.

@@ -141,6 +141,7 @@ extension World {
         swap(&node.turn.output, &output)
         process.step(input, in: &node.turn)
         swap(&node.turn.output, &output)
+        if let broken = output.violation { return violation(.safetyChecks, "\(id): \(broken.rawValue)") }
         if let text = process.checkInvariants().first { violation(.invariants, "\(id): \(text)") }
         if case .turnEnd = input {} else { openTurn(node) }
         hash.add(UInt64(id.rawValue))

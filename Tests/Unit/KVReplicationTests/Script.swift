@@ -1,6 +1,7 @@
 import KVProtocols
 import KVReplication
 import KVSimulator
+import Testing
 
 /// A few machines and a bag of messages under the test's control. Nothing happens unless the test triggers it.
 final class Script {
@@ -62,6 +63,7 @@ final class Script {
         turn.now = now
         machines[node]?.step(input, in: &turn)
         let output = turn.output
+        #expect(output.violation == nil)
         let isStuck = stuckDisks.contains(node)
         if !isStuck { turn.store.syncAll() }
         stores[node] = turn.store

@@ -245,6 +245,9 @@ final class Replicas {
         let positionBeforeStep: UInt64 = context.storage.appendedPosition
         replica.step(input, now: context.now, into: &output)
         let partition = replica.partition
+        if let violation = output.violation {
+            return context.storage.halt(because: "in partition \(partition), \(violation.rawValue)")
+        }
         for index in output.immediate.indices { dispatch(output.immediate[index].take(), of: partition) }
         if !output.afterPersist.isEmpty {
             let position = context.storage.appendedPosition
@@ -323,8 +326,9 @@ final class Replicas {
     }
 
     private func releaseDurableMessages() {
-        let durable = context.storage.durablePosition
-        while var held = durabilityGate.release(upTo: durable) { dispatch(held.outgoing.take(), of: held.partition) }
+        while var held = durabilityGate.release(from: context.storage) {
+            dispatch(held.outgoing.take(), of: held.partition)
+        }
     }
 
     /// Returns a description of each violated invariant. Call it at the end of a turn.

@@ -186,6 +186,9 @@ final class SystemReplica {
         turn.output.removeAll()
         (turn.now, wasStepped) = (context.now, true)
         machine.step(input, in: &turn)
+        if let violation = turn.output.violation {
+            return context.storage.halt(because: "in the system partition, \(violation.rawValue)")
+        }
         for outgoing in turn.output.immediate { dispatch(outgoing) }
         for outgoing in turn.output.afterPersist {
             gate.hold(
@@ -197,7 +200,7 @@ final class SystemReplica {
     }
 
     private func releaseDurableMessages() {
-        while let held = gate.release(upTo: context.storage.durablePosition) { dispatch(held.outgoing) }
+        while let held = gate.release(from: context.storage) { dispatch(held.outgoing) }
     }
 
     private func dispatch(_ outgoing: Outgoing) {

@@ -59,6 +59,12 @@ struct ConfirmationRounds: Sendable {
         return true
     }
 
+    /// Whether `confirmedRound` was sent, and enough of the current members have responded to it.
+    func hasQuorum(in electorate: borrowing Electorate) -> Bool {
+        confirmedRound <= lastSentRound
+            && electorate.memberCount(members(thatResponded: confirmedRound)) >= electorate.readQuorumSize
+    }
+
     /// The members that responded to this round or a later one.
     private func members(thatResponded round: UInt64) -> Electorate.Set {
         var set: Electorate.Set = 0

@@ -119,6 +119,7 @@ extension Leadership {
         var waiting = waiting
         if waiting.round == nil { waiting.round = confirmation.requestRound() }
         guard isConfirmed(waiting) else { return waiters.awaitConfirmation(waiting) }
+        turn.require(waiting.round ?? .max <= confirmation.confirmedRound, else: .readUnconfirmed)
         guard let unchosenKey else { return finish(waiting, outcome, in: &turn) }
         if !waiters.addPendingRead(
             .init(id: waiting.id, outcome: outcome, lastAwaitedSequence: proposals.nextSequence - 1))

@@ -61,6 +61,9 @@ extension Leadership {
     ) {
         let proposal = proposals[sequence]
         let version = Version(ballot: ballot, sequence: sequence)
+        turn.require(
+            replica.electorate.memberCount(proposal.acks) >= replica.electorate.writeQuorumSize,
+            else: .committedWithoutQuorum)
         proposals.markChosen(sequence)
         if !expirations.isEmpty, let expiration = expirations.removeValue(forKey: sequence) {
             turn.output.expirations.append(expiration)

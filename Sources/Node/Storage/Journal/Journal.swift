@@ -137,7 +137,14 @@ final class Journal {
     func write(
         _ frames: inout ArraySlice<JournalFrame>, onDurable: (ArraySlice<JournalFrame>) -> Void
     ) throws(StorageError) {
-        for frame in frames { reserve.raiseTargetLength(forFrameLength: frame.byteCount) }
+        var previous: UInt64 = durablePosition
+        for frame in frames {
+            guard frame.firstPosition == previous + 1 else {
+                throw StorageError(safetyViolation: "journal position \(frame.firstPosition) follows \(previous)")
+            }
+            previous = frame.lastPosition
+            reserve.raiseTargetLength(forFrameLength: frame.byteCount)
+        }
         while let first = frames.first {
             if remainingSegmentBytes < first.paddedLength {
                 try startSegment(number: nextNumber, frameLength: first.paddedLength, mayUseReserve: true)
