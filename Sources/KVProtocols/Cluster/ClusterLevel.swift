@@ -92,6 +92,8 @@ public enum ClusterLevel {
     package static let trimmedListings = 11
     /// The first level at which the announcement of a journal position does not end a peer connection's idle state.
     package static let quietMarks = 11
+    /// The first level at which frames between nodes have checksums, unless TLS protects them.
+    package static let frameChecksums = 11
     /// The highest level that this binary supports.
     public static let newest = 11
 }

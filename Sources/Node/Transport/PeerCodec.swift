@@ -8,7 +8,7 @@ public import NIOCore
 /// records are the exceptions, because a replica that was down receives very many of them. To save space, each is
 /// encoded as a delta from the previous one (`PeerWriter`).
 ///
-/// Frames have no checksum, because TCP has one and each record has a checksum that also covers its key.
+/// Each record has a checksum that also covers its key. TLS or `FrameChecksums` protect the rest of a frame.
 public enum PeerCodec {
     /// The maximum frame length in bytes, excluding the length prefix. It is enough for one message with a 64 MiB
     /// value.

@@ -15,6 +15,8 @@ public enum PeerCodecError: Error, Hashable, Sendable, CustomStringConvertible {
     case unknownTag(Field, UInt8)
     /// A field is invalid.
     case malformed(Field)
+    /// A frame differs from what its sender wrote; see `FrameChecksums`.
+    case checksum
     case key(KeyError)
     /// This many bytes follow the last field.
     case trailingBytes(Int)
@@ -28,6 +30,7 @@ public enum PeerCodecError: Error, Hashable, Sendable, CustomStringConvertible {
         case .frameLength(let length): "invalid frame length \(length)"
         case .unknownTag(let field, let tag): "unknown \(field.rawValue) kind \(tag)"
         case .malformed(let field): "malformed \(field.rawValue)"
+        case .checksum: "a frame does not match its checksum; if this recurs, check the network between the nodes"
         case .key(let error): "invalid key: \(error)"
         case .trailingBytes(let count): "\(count) extra bytes at the end of the frame"
         case .protocolVersion(let version):

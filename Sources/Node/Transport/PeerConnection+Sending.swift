@@ -14,6 +14,8 @@ extension PeerConnection {
         /// The buffer of the last frame. Its memory is reused for the next frame if the channel has finished sending
         /// it.
         fileprivate var spareBuffer = ByteBuffer()
+        /// The buffer of the last checksum frame, which is reused in the same way; `nil` until the first is sent.
+        fileprivate var checksumBuffer: ByteBuffer?
         fileprivate var largeFrame: OutgoingLargeFrame?
         /// The number of parts of the large frame that were passed to the channel but not yet accepted by the kernel.
         fileprivate var unsentPartCount = 0
@@ -38,10 +40,26 @@ extension PeerConnection {
 
     /// Sends an encoded frame, such as a hello or a ping, bypassing the outbox. Drops the frame if the connection is
     /// closed or an uninterruptible frame is partly sent.
-    func sendImmediately(_ frame: ByteBuffer) {
+    func sendImmediately(_ frame: ByteBuffer, count: Int = 1) {
         guard !isClosed, !sendState.isInUninterruptibleFrame else { return }
         keepAlive.hasSent = true
-        channel.writeAndFlush(frame, promise: nil)
+        for _ in 0..<count {
+            writeChecksum(of: frame)
+            channel.write(frame, promise: nil)
+        }
+        channel.flush()
+    }
+
+    func sendLargePings() { sendImmediately(PeerControlFrame.largePing, count: 3) }
+
+    /// Writes the checksum frame for the frame that is written next, if this connection needs one.
+    func writeChecksum(of head: ByteBuffer, _ tail: ByteBuffer? = nil) {
+        guard sendState.checksumBuffer != nil || hub.level >= ClusterLevel.frameChecksums && hub.certificates == nil
+        else { return }
+        var buffer = sendState.checksumBuffer.take() ?? ByteBuffer()
+        FrameChecksums.write(for: head, tail, to: &buffer)
+        sendState.checksumBuffer = buffer
+        channel.write(buffer, promise: nil)
     }
 
     /// Limits the unsent bytes that the kernel queues, because on a slow network later messages must wait behind them.
@@ -95,6 +113,7 @@ extension PeerConnection {
             keepAlive.hasCarriedMessages = true
         }
         hub.countSent(frames: 1, bytes: frame.readableBytes, messages: messages)
+        writeChecksum(of: frame)
         channel.write(frame, promise: nil)
         return true
     }
@@ -110,6 +129,7 @@ extension PeerConnection {
         guard let buffers = sendState.largeFrame?.takeNextPart(allocator: channel.allocator), let last = buffers.last,
             let largeFrame = sendState.largeFrame
         else { return false }
+        if !largeFrame.isUninterruptible { writeChecksum(of: buffers[0], last) }
         for buffer in buffers.dropLast() { channel.write(buffer, promise: nil) }
         sendState.unsentPartCount += 1
         channel.write(last).assumeIsolated().whenComplete { _ in self.partWasSent() }

@@ -36,6 +36,7 @@ final class PeerConnection: ChannelInboundHandler {
     var keepAlive: KeepAlive
 
     private var inputBuffer = ByteBuffer()
+    private var checksums = FrameChecksums()
     private var received: [PeerMessage] = []
     /// The most recently delivered messages. The array's storage is reused for the next messages if this node's core no
     /// longer holds a reference to it.
@@ -75,7 +76,7 @@ final class PeerConnection: ChannelInboundHandler {
         // A partly received frame of ordinary messages already keeps the connection from becoming idle, because on a
         // slow network a single frame can take seconds.
         if role == .accepted, let kind = inputBuffer.getInteger(at: inputBuffer.readerIndex + 4, as: UInt8.self),
-            kind != PeerFrameKind.ping.rawValue, kind != PeerFrameKind.quietMessages.rawValue
+            kind == PeerFrameKind.messages.rawValue || kind == PeerFrameKind.piece.rawValue
         {
             keepAlive.hasCarriedMessages = true
         }
@@ -102,16 +103,18 @@ final class PeerConnection: ChannelInboundHandler {
         }
         let limit = isEstablished ? PeerCodec.maximumFrameLength : PeerCodec.maximumHandshakeLength
         guard length >= 1, length <= limit else { throw .frameLength(length) }
+        try checksums.check(length: length)
         guard inputBuffer.readableBytes >= 4 + Int(length) else {
             // The buffer grows to the frame's length in one step, so that a large frame is not copied repeatedly.
             inputBuffer.reserveCapacity(minimumWritableBytes: 4 + Int(length) - inputBuffer.readableBytes)
             return false
         }
         inputBuffer.moveReaderIndex(forwardBy: 4)
-        guard var frame = inputBuffer.readSlice(length: Int(length)), let kind = frame.readInteger(as: UInt8.self)
-        else {
-            throw .truncated
+        guard var frame = inputBuffer.readSlice(length: Int(length)) else { throw .truncated }
+        let isAdmitted = try frame.withUnsafeReadableBytes { bytes throws(PeerCodecError) in
+            try checksums.admit(bytes)
         }
+        guard isAdmitted, let kind = frame.readInteger(as: UInt8.self) else { return true }
         try handleFrame(frame, kind: kind)
         return true
     }
@@ -211,8 +214,9 @@ final class PeerConnection: ChannelInboundHandler {
         guard !isClosed else { return }
         isClosed = true
         if let reason {
-            channel.writeAndFlush(PeerControlFrame.rejected(reason, allocator: channel.allocator)).assumeIsolated()
-                .whenComplete { _ in self.channel.close(promise: nil) }
+            let frame = PeerControlFrame.rejected(reason, allocator: channel.allocator)
+            writeChecksum(of: frame)
+            channel.writeAndFlush(frame).assumeIsolated().whenComplete { _ in self.channel.close(promise: nil) }
         } else {
             channel.close(promise: nil)
         }

@@ -19,6 +19,8 @@ enum PeerFrameKind: UInt8 {
     /// Like `messages`, but does not end the connection's idle state (see `KeepAlive`). It holds only announcements of
     /// journal positions, which every write causes on every link. Since cluster level 11.
     case quietMessages = 7
+    /// The length and the checksum of the next frame: see `FrameChecksums`.
+    case checksum = 8
 }
 
 /// The handshake message of either side of a connection: the sender's identity, and the node that the sender expects at
@@ -105,15 +107,13 @@ enum PeerControlFrame {
         return buffer
     }
 
-    /// Pings that together exceed a jumbo frame, to detect a network path with a wrong MTU. Such a path carries
+    /// Three of these pings exceed a jumbo frame, to detect a network path with a wrong MTU. Such a path carries
     /// handshakes and small pings, but stalls on these pings, as it would on the first real value.
-    static let largePings: ByteBuffer = {
+    static let largePing: ByteBuffer = {
         var buffer = ByteBuffer()
-        for _ in 0..<3 {
-            buffer.writeInteger(UInt32(PeerCodec.maximumHandshakeLength), endianness: .little)
-            buffer.writeInteger(PeerFrameKind.ping.rawValue)
-            buffer.writeRepeatingByte(0, count: PeerCodec.maximumHandshakeLength - 1)
-        }
+        buffer.writeInteger(UInt32(PeerCodec.maximumHandshakeLength), endianness: .little)
+        buffer.writeInteger(PeerFrameKind.ping.rawValue)
+        buffer.writeRepeatingByte(0, count: PeerCodec.maximumHandshakeLength - 1)
         return buffer
     }()
 

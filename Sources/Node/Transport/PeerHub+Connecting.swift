@@ -123,7 +123,7 @@ extension PeerHub {
             case .ping: connection.sendImmediately(PeerControlFrame.ping(allocator: connection.channel.allocator))
             case .idlePing:
                 connection.sendImmediately(PeerControlFrame.ping(isIdle: true, allocator: connection.channel.allocator))
-            case .largePings: connection.sendImmediately(PeerControlFrame.largePings)
+            case .largePings: connection.sendLargePings()
             case .close: timeOut(connection)
             }
         }

@@ -114,7 +114,7 @@ extension PeerHub {
             let hello = PeerHello(
                 identity: identity, expectedPeer: address.node, generation: generation, level: level)
             // The large pings precede the handshake, so that a link that cannot carry them is never considered up.
-            if level >= ClusterLevel.largePings { connection.sendImmediately(PeerControlFrame.largePings) }
+            if level >= ClusterLevel.largePings { connection.sendLargePings() }
             connection.sendImmediately(hello.frame(.hello, allocator: channel.allocator))
         case .failure(let error):
             if isCurrentAttempt { handleDialFailure(link, failureDescription(for: error)) }

@@ -8,7 +8,8 @@ import KVPeers
 import NIOCore
 import Synchronization
 
-/// Three nodes on `lmdb` in one thread, with simulated time. Their messages pass through the peer codec.
+/// Three nodes on `lmdb` in one thread, with simulated time. Their messages pass through the peer codec and
+/// its checksums.
 final class Cluster {
     static let partitions: Int = 64
 
@@ -30,6 +31,8 @@ final class Cluster {
     let clock: NodeClock
     private(set) var nodes: [SteppedNode] = []
     private let time = Time()
+    private var checksums = FrameChecksums()
+    private var checksumFrame = ByteBuffer()
     private let links: [Links] = [Links(), Links(), Links()]
 
     /// Returns when each partition is led by its preferred leader.
@@ -87,10 +90,18 @@ final class Cluster {
         throw Failure("the cluster makes no progress")
     }
 
+    private func verify(_ frame: ByteBuffer) throws {
+        try checksums.check(length: UInt32(frame.readableBytes - 4))
+        _ = try frame.withUnsafeReadableBytes { try checksums.admit(UnsafeRawBufferPointer(rebasing: $0[4...])) }
+    }
+
     private func deliver(from index: Int) throws {
         try links[index].frames.withLock { frames in
             for (node, frame) in frames {
                 var messages: [PeerMessage] = []
+                FrameChecksums.write(for: frame, to: &checksumFrame)
+                try verify(checksumFrame)
+                try verify(frame)
                 try frame.withUnsafeReadableBytes { bytes in
                     let content = UnsafeRawBufferPointer(rebasing: bytes.dropFirst(PeerCodec.prefixLength))
                     _ = try PeerCodec.decode(content, into: &messages)
