@@ -77,9 +77,11 @@ package struct HTTPServer: Service {
             try HTTPCodec.verify { base.setup(channel: $0, logger: logger) }
             return ConnectionChannel(base: base, serverState: serverState, fastRoutes: routes.fastRoutes)
         }
+        // The watchers of a failed node all arrive at once, and a dropped SYN is retried only after 1, 3, 7 or 15 s.
+        // The kernel lowers the backlog to net.core.somaxconn.
         let service = try builder.buildServer(
             configuration: ServerConfiguration(
-                address: .hostname(host, port: port), backlog: 1_024,
+                address: .hostname(host, port: port), backlog: 16_384,
                 availableConnectionsDelegate: MaximumAvailableConnections(
                     serverState.limits.maximumConnections, logger: quietLogger)),
             eventLoopGroup: eventLoopGroup, logger: quietLogger,
