@@ -12,9 +12,12 @@ extension ProblemDocument {
         guard title != nil || detail != nil else { return nil }
     }
 
-    /// The problem as one line of text, in the form `title: detail (outcome)`.
+    /// The problem as one line of text, in the form `title: detail`.
+    package var headline: String { [title, detail].compactMap { $0 }.joined(separator: ": ") }
+
+    /// The problem of a write as one line of text, in the form `title: detail (outcome)`.
     package var summary: String {
-        var text = [title, detail].compactMap { $0 }.joined(separator: ": ")
+        var text = headline
         switch outcome {
         case "not_applied": text += " (nothing was written)"
         case "unknown": text += " (the write may take effect now, later or never)"

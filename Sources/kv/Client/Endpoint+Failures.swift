@@ -37,7 +37,7 @@ extension Endpoint {
 
     static func failure(status: Int, _ problem: ProblemDocument, isWrite: Bool) -> CommandFailure {
         // The details can quote a key, which must not be able to inject a line break.
-        let message = Terminal.printable(problem.summary)
+        let message = Terminal.printable(isWrite ? problem.summary : problem.headline)
         if problem.outcome == "unknown", isWrite { return CommandFailure(.outcomeUnknown, message, isTransient: true) }
         switch status {
         case 401: return CommandFailure(.error, "\(message) (set KV_TOKEN)")

@@ -37,7 +37,7 @@ struct Health: AsyncParsableCommand {
     private static func checkReadiness(_ endpoint: Endpoint, _ path: String) async throws {
         let response = try await endpoint.send(.get, path)
         guard response.status == 200 else {
-            let reason = ProblemDocument(response.body)?.summary ?? "status \(response.status)"
+            let reason = ProblemDocument(response.body)?.headline ?? "status \(response.status)"
             throw CommandFailure(.error, "\(endpoint.url) is not ready: \(reason)")
         }
     }

@@ -91,6 +91,8 @@ import Testing
     @Test func `a problem is summarized as title, detail and outcome`() {
         let problem = problem(#"{"title":"Service Unavailable","detail":"1 of 2","outcome":"not_applied","x":1}"#)
         #expect(problem?.summary == "Service Unavailable: 1 of 2 (nothing was written)")
+        #expect(
+            problem.map { Endpoint.failure(status: 503, $0, isWrite: false).message } == "Service Unavailable: 1 of 2")
     }
 
     @Test(arguments: ["", "<html>", "[]", "{}", #"{"title":5}"#])
