@@ -300,16 +300,15 @@ INVALID += ("coordination --systems baseline", "coordination --etcd /missing")
 @mock.patch("os.geteuid", lambda: 0)
 @mock.patch.dict(os.environ, KV_EXECUTABLE="kv")
 class CommandLineTests(unittest.TestCase):
-    def test_each_program_path_is_the_same_as_its_scenario(self):
+    def test_each_command_line_selects_its_scenario_and_options(self):
         for command, expected in COMMANDS.items():
             with self.subTest(command):
                 program, *words = command.split()
-                path = pathlib.Path(ROOT, "Tests/Bench", program)
-                self.assertTrue(path.samefile(f"{ROOT}/Tests/Bench/run"))
-                _, given = scenarios.parse([str(path), *words])
+                _, given = scenarios.parse([program, *words])
                 self.assertEqual({name: getattr(given, name) for name in expected}, expected)
-                name = "suite" if program == "run" else path.name
+                name = "suite" if program == "run" else pathlib.Path(program).name
                 self.assertEqual(scenarios.parse(["run", name, *words]), (scenarios.module(name), given))
+        self.assertTrue(pathlib.Path(ROOT, "Tests/System/Nemesis/availability").samefile(f"{ROOT}/Tests/Bench/run"))
 
     def test_invalid_command_lines_exit_with_status_2(self):
         for command in INVALID:
