@@ -8,7 +8,7 @@ import threading
 from collections.abc import Iterator
 
 HELLO, WELCOME, PING, MESSAGES = 1, 2, 4, 5
-GREETINGS = {HELLO: "hello", WELCOME: "welcome", PING: "ping"}
+GREETINGS = {HELLO: "hello", WELCOME: "welcome", PING: "ping", 8: "checksum"}
 
 
 class Tap:

@@ -1,4 +1,4 @@
-public import KVProtocols
+import KVProtocols
 
 extension NodeStorage {
     /// Fails the storage because a safety check has failed. As after a failed sync, nothing more becomes durable or is

@@ -7,7 +7,8 @@ import Testing
 /// Each test corrupts a machine's memory, as a bug or a flipped bit would.
 @Suite struct SafetyMonitorTests {
     private let script = Script()
-    private let (leader, follower) = (NodeID(1), NodeID(2))
+    private let leader = NodeID(1)
+    private let follower = NodeID(2)
 
     init() {
         script.elect()

@@ -61,6 +61,11 @@ import KVPeers
                     frame.buffer.setInteger(kind.rawValue, at: 4)
                 }
                 return frame.buffer
+            case .checksum:
+                // Its content depends on the next frame, which is not recorded. FrameChecksumTests checks the encoding.
+                var checksums = FrameChecksums()
+                #expect(try !golden.bytes.dropFirst(4).withUnsafeBytes { try checksums.admit($0) })
+                return ByteBuffer(bytes: golden.bytes)
             case .piece:
                 let piece = try PeerPiece(ByteBuffer(bytes: content.dropFirst(0)))
                 var frame = piece.encodeHeader(allocator: allocator)
