@@ -77,7 +77,7 @@ package struct HTTPServer: Service {
             try HTTPCodec.verify { base.setup(channel: $0, logger: logger) }
             return ConnectionChannel(base: base, serverState: serverState, fastRoutes: routes.fastRoutes)
         }
-        // The watchers of a failed node all arrive at once, and a dropped SYN is retried only after 1, 3, 7 or 15 s.
+        // The watchers of a failed node arrive concurrently, and a dropped SYN is retried only after 1, 3, 7 or 15 s.
         // The kernel lowers the backlog to net.core.somaxconn.
         let service = try builder.buildServer(
             configuration: ServerConfiguration(

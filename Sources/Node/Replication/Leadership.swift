@@ -209,13 +209,6 @@ struct Leadership: Sendable {
 
     // MARK: - Invariants
 
-    /// Mutating, so that a call through an optional does not copy the leader's state.
-    mutating func report(
-        to monitor: inout SafetyMonitor, of replica: borrowing ReplicaState, in turn: inout Turn<some ReplicaStore>
-    ) {
-        monitor.checkLeader(self, of: replica, in: &turn)
-    }
-
     /// Checks each part, and then that the parts agree with each other.
     func checkInvariants(electorate: Electorate) -> [String] {
         let violations = proposals.checkInvariants(electorate: electorate)

@@ -22,7 +22,6 @@ public struct PartitionMachine: Sendable {
     /// for its leader to switch to that membership.
     var pendingMembership: (membership: Membership, until: UInt64)?
 
-    private var monitor: SafetyMonitor
     var random: SplitMix64
     /// The time of the last contact with a live leader.
     var lastLeaderContactAt: UInt64
@@ -75,7 +74,6 @@ public struct PartitionMachine: Sendable {
         store: some ReplicaStore
     ) {
         replica = ReplicaState(node: node, policy: policy, settings: settings, store: store)
-        monitor = SafetyMonitor(fences: replica.header)
         random = SplitMix64(seed: seed)
         lastLeaderContactAt = now
         nextElectionAt = now
@@ -90,8 +88,9 @@ public struct PartitionMachine: Sendable {
     public mutating func step(_ input: Input, in turn: inout Turn<some ReplicaStore>) {
         let firstVote: Int = turn.output.afterPersist.count
         apply(input, in: &turn)
-        monitor.checkMember(replica.header, firstVote: firstVote, in: &turn)
-        if leadership?.report(to: &monitor, of: replica, in: &turn) == nil { monitor.recordNotLeading() }
+        if !replica.monitor.isRoutine(replica.header, firstVote: firstVote, in: turn.output) {
+            replica.monitor.checkStep(replica.header, leading: leadingBallot, firstVote: firstVote, in: &turn)
+        }
         guard let violation = turn.output.violation else { return }
         turn.output.removeAll()
         turn.output.violation = violation

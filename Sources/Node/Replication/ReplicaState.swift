@@ -13,6 +13,7 @@ struct ReplicaState: Sendable {
     var recentChanges: RecentChanges
     var logTransfer: LogTransfer
     var integrity: Integrity
+    var monitor: SafetyMonitor
     /// The versions that the leader has its followers verify; empty unless this node leads. They are kept here because
     /// every write to the store has to update them.
     var claims = VersionClaims()
@@ -50,6 +51,7 @@ struct ReplicaState: Sendable {
         state = store.state
         electorate = Electorate(store.state.membership, policy: policy)
         integrity = Integrity(rangeKeys: settings.rangeKeys, store: store)
+        monitor = SafetyMonitor(store.state)
         logTransfer = LogTransfer(promised: store.state.promised)
         recentChanges = RecentChanges(
             capacity: settings.recentChanges,

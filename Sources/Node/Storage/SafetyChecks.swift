@@ -10,6 +10,14 @@ extension NodeStorage {
         failure = error
         notify(.failed(error))
     }
+
+    /// The last check before a vote is sent: whether the entries up to `position` are durable. Halts if they are not.
+    @inline(__always)
+    package func mayVote(upTo position: UInt64) -> Bool {
+        guard position > durablePosition else { return true }
+        halt(because: "a vote was released before its journal entry was durable")
+        return false
+    }
 }
 
 extension StorageError {

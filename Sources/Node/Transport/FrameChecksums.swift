@@ -6,7 +6,7 @@ package import NIOCore
 ///
 ///     0  length u32, always 9   4  kind u8   5  length of the next frame u32   9  CRC32C of its kind and content u32
 ///
-/// The length is repeated so that a corrupt length is noticed at once, and not after that many more bytes.
+/// The length is repeated so that a corrupt length is noticed immediately, and not after that many more bytes.
 package struct FrameChecksums {
     private static let frameLength: UInt32 = 9
 

@@ -56,18 +56,19 @@ import Testing
 
     @Test func `a leader does not use a sequence number again`() throws {
         script.ask(.put(x, "2"))
-        expect(.proposalsInconsistent, in: try output(of: leader, put) { $0.leadership?.proposals = Proposals() })
+        expect(.versionReused, in: try output(of: leader, put) { $0.leadership?.proposals = Proposals() })
     }
 
-    @Test func `a node does not lead without the promises of a quorum`() throws {
-        let result = try output(of: follower, put) { machine in
-            let ballot = Ballot(counter: machine.state.promised.counter, node: follower)
-            let candidacy = Candidacy(
-                phase: .preparing, ballot: ballot, isForced: false, digests: [1: PartitionDigest()], sentAt: 0,
-                timesOutAt: 0)
-            machine.leadership = Leadership(candidacy, of: machine.replica, in: Turn(script.stores[follower]!))
-        }
-        expect(.electedWithoutQuorum, in: result)
+    @Test(arguments: [(0b011, true), (0b110, true), (0b010, false), (0b101, false)] as [(UInt32, Bool)])
+    func `a leader needs its own promise and those of a quorum`(promises: UInt32, isEnough: Bool) throws {
+        script.loses = { _ in true }
+        script.handOver(to: 2)
+        var (machine, turn) = (try #require(script.machines[follower]), Turn(try #require(script.stores[follower])))
+        var candidacy = try #require(machine.candidacy)
+        candidacy.promises = promises
+        let electorate = machine.replica.electorate
+        machine.replica.monitor.checkElection(candidacy, of: follower, in: electorate, &turn)
+        #expect(turn.output.violation == (isEnough ? nil : .electedWithoutQuorum))
     }
 
     @Test func `a vote cannot be sent without waiting for the disk`() throws {

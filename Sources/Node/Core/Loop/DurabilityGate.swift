@@ -1,6 +1,5 @@
 import KVProtocols
 import KVReplication
-import KVStorage
 import NIOCore
 
 /// Holds each acknowledgement back until the journal is durable up to the journal position that it depends on. This is
@@ -45,16 +44,6 @@ struct DurabilityGate {
         return HeldMessage(
             position: held[releasedCount].position, partition: held[releasedCount].partition,
             outgoing: held[releasedCount].outgoing.take())
-    }
-
-    /// Like `release(upTo:)`, with a safety check against the storage's own durable position.
-    mutating func release(from storage: NodeStorage) -> HeldMessage? {
-        guard let message = release(upTo: storage.durablePosition) else { return nil }
-        guard message.position <= storage.durablePosition else {
-            storage.halt(because: "a vote was released before journal position \(message.position) was durable")
-            return nil
-        }
-        return message
     }
 
     mutating func dropMessages() { (held, releasedCount) = ([], 0) }

@@ -326,7 +326,8 @@ final class Replicas {
     }
 
     private func releaseDurableMessages() {
-        while var held = durabilityGate.release(from: context.storage) {
+        let durable = context.storage.durablePosition
+        while var held = durabilityGate.release(upTo: durable), context.storage.mayVote(upTo: held.position) {
             dispatch(held.outgoing.take(), of: held.partition)
         }
     }

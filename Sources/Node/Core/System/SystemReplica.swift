@@ -200,7 +200,10 @@ final class SystemReplica {
     }
 
     private func releaseDurableMessages() {
-        while let held = gate.release(from: context.storage) { dispatch(held.outgoing) }
+        let storage: NodeStorage = context.storage
+        while let held = gate.release(upTo: storage.durablePosition), storage.mayVote(upTo: held.position) {
+            dispatch(held.outgoing)
+        }
     }
 
     private func dispatch(_ outgoing: Outgoing) {

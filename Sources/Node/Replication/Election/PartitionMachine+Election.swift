@@ -180,6 +180,7 @@ extension PartitionMachine {
 
     private mutating func becomeLeader(_ candidacy: Candidacy, in turn: inout Turn<some ReplicaStore>) {
         (self.candidacy, timedOutCandidacyCount) = (nil, 0)
+        replica.monitor.checkElection(candidacy, of: replica.localNode, in: replica.electorate, &turn)
         leadership = Leadership(candidacy, of: replica, in: turn)
         leadership?.beginProvisionalChangeLog(of: &replica)
         leader = replica.localNode

@@ -50,8 +50,12 @@ extension Leadership {
         _ round: UInt64, isVerified: Bool, by index: Int, of replica: inout ReplicaState,
         in turn: inout Turn<some ReplicaStore>
     ) {
+        let confirmedBefore: UInt64 = confirmation.confirmedRound
         guard confirmation.recordResponse(round, by: index, electorate: replica.electorate, now: turn.now) else {
             return
+        }
+        if confirmation.confirmedRound != confirmedBefore {
+            turn.require(confirmation.hasQuorum(in: replica.electorate), else: .confirmedWithoutQuorum)
         }
         if !routing.recordResponse(round, isVerified: isVerified, by: index, now: turn.now) {
             sendWithheldRounds(of: &replica, in: &turn)

@@ -1,42 +1,40 @@
 import KVProtocols
 
-/// Compares a machine's state after each step with its own record of the state before, while the step's output can
-/// still be withheld. The cost is constant for each step, and for each message that the step sends.
+/// Checks a machine's decisions against its own record of the earlier ones, while the step's output can still be
+/// withheld. The cost is constant for each step, and for each message that the step sends.
 struct SafetyMonitor: Sendable {
-    /// The counters of a leadership that never decrease.
-    private struct Progress: Sendable {
-        let ballot: Ballot
-        let epoch: UInt64
-        var nextSequence: UInt64 = 0
-        var firstUnchosen: UInt64 = 0
-        var confirmedRound: UInt64 = 0
-    }
-
     /// The ballot and the epochs after the previous step.
     private var fences: Header
-    /// The current or the most recent leadership.
-    private var progress = Progress(ballot: .zero, epoch: 0)
-    private var wasLeading = false
+    /// The version of this node's latest proposal, or the start of its latest leadership.
+    private var lastProposed = Version.zero
 
-    init(fences: Header) { self.fences = fences }
+    init(_ state: PartitionState) { fences = Header(state) }
 
-    /// Checks the rules of every member.
+    /// Whether a step has left the fences unchanged, and all its votes are for exactly those. Such a step needs no
+    /// `checkStep`.
     /// - Parameter firstVote: the index of the step's first message in `Output.afterPersist`.
-    mutating func checkMember(_ current: Header, firstVote: Int, in turn: inout Turn<some ReplicaStore>) {
-        for index in firstVote..<turn.output.afterPersist.count {
-            let vote: Header = turn.output.afterPersist[index].header
-            turn.require(fences.isAtMost(vote) && vote.isAtMost(current), else: .voteOutsideFences)
+    @inline(__always)
+    func isRoutine(_ current: Header, firstVote: Int, in output: borrowing Output) -> Bool {
+        var index = firstVote
+        while index < output.afterPersist.count {
+            guard output.afterPersist[index].header == fences else { return false }
+            index += 1
         }
-        if current != fences { checkChange(to: current, in: &turn) }
+        return current == fences
     }
 
     @inline(never)
-    private mutating func checkChange(to current: Header, in turn: inout Turn<some ReplicaStore>) {
-        let saved: PartitionState = turn.store.state
+    mutating func checkStep(
+        _ current: Header, leading ballot: Ballot?, firstVote: Int, in turn: inout Turn<some ReplicaStore>
+    ) {
+        for vote in turn.output.afterPersist[firstVote...] {
+            turn.require(fences.isAtMost(vote.header) && vote.header.isAtMost(current), else: .voteOutsideFences)
+        }
         turn.require(fences.isAtMost(current), else: .stateDecreased)
-        turn.require(
-            current == Header(epoch: saved.membership.epoch, ballot: saved.promised, purgeEpoch: saved.purgeEpoch),
-            else: .stateNotSaved)
+        turn.require(current == Header(turn.store.state), else: .stateNotSaved)
+        if let ballot {
+            turn.require(ballot == current.ballot && current.epoch == fences.epoch, else: .leaderSuperseded)
+        }
         if current.ballot != fences.ballot, !turn.store.isStateDurable {
             let isAnnounced = turn.output.immediate.contains {
                 $0.header.ballot == current.ballot && $0.message.impliesPromise
@@ -46,44 +44,32 @@ struct SafetyMonitor: Sendable {
         fences = current
     }
 
-    /// Checks the rules of a leader. Call it after `checkMember`.
-    mutating func checkLeader(
-        _ leadership: borrowing Leadership, of replica: borrowing ReplicaState, in turn: inout Turn<some ReplicaStore>
+    /// Checks that the candidate `node` may become the leader.
+    mutating func checkElection(
+        _ candidacy: Candidacy, of node: NodeID, in electorate: Electorate, _ turn: inout Turn<some ReplicaStore>
     ) {
-        if !wasLeading || leadership.ballot != progress.ballot { checkElection(leadership, of: replica, in: &turn) }
-        turn.require(progress.ballot == fences.ballot && progress.epoch == fences.epoch, else: .leaderSuperseded)
-        let (next, firstUnchosen) = (leadership.proposals.nextSequence, leadership.proposals.firstUnchosen)
+        let ballot: Ballot = candidacy.ballot
         turn.require(
-            next >= progress.nextSequence && firstUnchosen >= progress.firstUnchosen && firstUnchosen <= next
-                && (firstUnchosen == next) == (leadership.proposals.unchosenCount == 0), else: .proposalsInconsistent)
-        progress.nextSequence = next
-        progress.firstUnchosen = firstUnchosen
-        guard leadership.confirmation.confirmedRound != progress.confirmedRound else { return }
-        progress.confirmedRound = leadership.confirmation.confirmedRound
-        turn.require(leadership.confirmation.hasQuorum(in: replica.electorate), else: .confirmedWithoutQuorum)
+            ballot == fences.ballot && ballot > lastProposed.ballot && ballot.node == node
+                && candidacy.promises & electorate.bit(of: node) != 0
+                && electorate.memberCount(candidacy.promises) >= electorate.readQuorumSize, else: .electedWithoutQuorum)
+        lastProposed = Version(ballot: ballot, sequence: 0)
     }
 
-    mutating func recordNotLeading() { wasLeading = false }
-
-    @inline(never)
-    private mutating func checkElection(
-        _ leadership: borrowing Leadership, of replica: borrowing ReplicaState, in turn: inout Turn<some ReplicaStore>
-    ) {
-        var promises: Electorate.Set = 0
-        for (index, peer) in leadership.peers.enumerated() where peer.hasPromised {
-            promises |= Electorate.bit(at: index)
-        }
+    /// Checks that a leader's new version was never used before.
+    @inline(__always)
+    mutating func checkProposal(_ version: Version, in turn: inout Turn<some ReplicaStore>) {
         turn.require(
-            leadership.ballot > progress.ballot && leadership.ballot.node == replica.localNode
-                && promises & replica.ownBit != 0
-                && replica.electorate.memberCount(promises) >= replica.electorate.readQuorumSize,
-            else: .electedWithoutQuorum)
-        progress = Progress(ballot: leadership.ballot, epoch: fences.epoch)
-        wasLeading = true
+            version.ballot == lastProposed.ballot && version.sequence > lastProposed.sequence, else: .versionReused)
+        lastProposed = version
     }
 }
 
 extension Header {
+    fileprivate init(_ state: PartitionState) {
+        self.init(epoch: state.membership.epoch, ballot: state.promised, purgeEpoch: state.purgeEpoch)
+    }
+
     fileprivate func isAtMost(_ other: Header) -> Bool {
         epoch <= other.epoch && ballot <= other.ballot && purgeEpoch <= other.purgeEpoch
     }

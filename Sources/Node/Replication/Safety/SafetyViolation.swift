@@ -8,7 +8,7 @@ package enum SafetyViolation: String, Sendable {
     case voteOutsideFences = "a vote has a ballot or an epoch that this replica does not accept"
     case electedWithoutQuorum = "a leader was elected without the promises of a quorum, or with a used ballot"
     case leaderSuperseded = "a leader continued under another ballot or membership"
-    case proposalsInconsistent = "the leader's sequence numbers decreased, or disagree with each other"
+    case versionReused = "a leader proposed a version out of order, or under another ballot"
     case committedWithoutQuorum = "a write was committed without a write quorum"
     case confirmedWithoutQuorum = "a leader was confirmed without a read quorum"
     case readUnconfirmed = "a read was answered before its leader was confirmed"

@@ -1,7 +1,8 @@
 import KVProtocols
 
 /// The leader repairs members outside the quorum by copying records to them, one member at a time. `Repair` finds the
-/// keys that differ, and the leader decides what to do about each. This is the second half of rule 7 (Sync) in docs/maintainers/protocol.md.
+/// keys that differ, and the leader decides what to do about each. This is the second half of rule 7 (Sync) in
+/// docs/maintainers/protocol.md.
 extension Leadership {
     mutating func tickRepair(of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>) {
         guard knowsAllKeys, plannedStepDown == nil else { return }

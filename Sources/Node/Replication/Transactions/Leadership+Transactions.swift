@@ -144,6 +144,7 @@ extension Leadership {
     ) {
         let first = proposals.nextSequence
         for (index, write) in entry.writes.enumerated() {
+            replica.monitor.checkProposal(write.record.version, in: &turn)
             proposals.append(
                 Proposals.Proposal(
                     key: write.key, record: write.record, acks: 0, operation: nil, counterValue: nil,
@@ -172,6 +173,7 @@ extension Leadership {
         }
         let register = Register(
             version: Version(ballot: ballot, sequence: proposals.nextSequence), entries: transactions.open.map(\.entry))
+        replica.monitor.checkProposal(register.version, in: &turn)
         transactions.newestTransactionRecord = register
         proposals.append(
             Proposals.Proposal(

@@ -12,6 +12,7 @@ extension Leadership {
             of: key, isClientWrite: operation != nil, recent: &replica.recentChanges, store: turn.store)
         let record = Record(
             key: key, version: Version(ballot: ballot, sequence: sequence), value: value, expiresAt: expiresAt)
+        replica.monitor.checkProposal(record.version, in: &turn)
         proposals.append(
             Proposals.Proposal(
                 key: key, record: record, acks: 0, operation: operation, counterValue: counterValue,
