@@ -10,7 +10,7 @@ struct HTTPCodec {
 
         var description: String {
             "cannot start the HTTP server: Hummingbird did not set up the expected HTTP/1 parser and encoder "
-                + "(\(cause)). Rebuild with the Hummingbird and SwiftNIO versions in kvstore's Package.resolved"
+                + "(\(cause)). Rebuild with the versions in kvstore's Sources/Packaging/dependencies.txt"
         }
     }
 
