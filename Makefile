@@ -24,7 +24,7 @@ WHOLE_MODULES := $(addprefix -Xswiftc ,-whole-module-optimization -no-emit-modul
 UNVERIFIED := $(foreach option,-disable-llvm-verify -sil-verify-none,-Xswiftc -Xfrontend -Xswiftc $(option))
 
 # All debug builds in .build have the same options, so that they share their work. The argument selects the products.
-debug = OPTIMIZE_CODECS=1 $(call build_debug,.build) $(WHOLE_MODULES) $(UNVERIFIED) \
+debug = OPTIMIZE_CODECS=1 WITH_TEST_PLUGINS=1 $(call build_debug,.build) $(WHOLE_MODULES) $(UNVERIFIED) \
     $(shell Sources/Packaging/precompile-headers debug) $1 2>&1 | sed -u '/^remark: Incremental compilation/d'
 
 SEEDS ?= 0...4999
@@ -78,12 +78,12 @@ install-rocksdb: rocksdb ## Install the optional RocksDB backend [PREFIX=/usr/lo
 ROCKSDB ?= yes
 
 .PHONY: deb
-deb: build package-dependencies $(if $(filter yes,$(ROCKSDB)),rocksdb) ## Build the Debian packages kvstore and kvstore-rocksdb in .build [ROCKSDB=no]
+deb: tested-versions build package-dependencies $(if $(filter yes,$(ROCKSDB)),rocksdb) ## Build the Debian packages kvstore and kvstore-rocksdb in .build [ROCKSDB=no]
 	Sources/Packaging/deb .build/release/kv
 	$(if $(filter yes,$(ROCKSDB)),Sources/Packaging/deb-rocksdb .build/release/kv $(PLUGINS)/libkv_rocksdb.so)
 
 .PHONY: tarball
-tarball: build ## Build a binary archive: .build/kvstore-*.tar.gz
+tarball: tested-versions build ## Build a binary archive: .build/kvstore-*.tar.gz
 	Sources/Packaging/tarball .build/release/kv
 
 .PHONY: wheel
@@ -248,7 +248,6 @@ nemesis: fault-dependencies ## Inject faults into real clusters; network partiti
 .PHONY: ha-faults
 ha-faults: fault-dependencies ## Inject faults into clusters with an embedded controller [SEED=1]
 	Tests/System/Nemesis/run --embedded --seconds 90 $(if $(SEED),--seed $(SEED))
-	KV_EXECUTABLE='$(or $(KV_EXECUTABLE),.build/release/kv)' Tests/run embedded embedded-faults
 
 .PHONY: app-faults
 app-faults: fault-dependencies ## Check backups and locks under faults [SEED=1]
@@ -336,6 +335,10 @@ clean: ## Remove build products and keep cluster data
 .PHONY: dependencies
 dependencies:
 	@.ci/install-dependencies
+
+.PHONY: tested-versions
+tested-versions:
+	Sources/Packaging/resolve
 
 .PHONY: test-dependencies
 test-dependencies:

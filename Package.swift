@@ -173,6 +173,7 @@ let commandLine: [Target] = [
 
 let testTools: [Target] = [
     testLibrary("KVTestSupport", in: "Support/KVTestSupport"),
+    .target(name: "CSerialTests", path: "Tests/Support/CSerialTests"),
     testLibrary("KVSimulatedStorage", in: "Support/SimulatedStorage", ["KVProtocols", "KVSystem"]),
     testLibrary("KVSimulator", in: "Simulation/Simulator", ["KVProtocols", "KVReplication", "KVPlacement"]),
     testLibrary("KVBrokenBackend", in: "Support/BrokenBackend", ["KVProtocols", "KVByteStore"]),
@@ -302,8 +303,6 @@ let package = Package(
         .library(name: "KVBackends", targets: ["KVBackends"]),
         .library(name: "KVByteStore", targets: ["KVByteStore"]),
         .library(name: "KVBackendExport", targets: ["KVBackendExport"]),
-        .library(name: "kv_lax_plugin", type: .dynamic, targets: ["KVLaxPlugin"]),
-        .library(name: "kv_swift_plugin", type: .dynamic, targets: ["KVSwiftPlugin"]),
     ],
     traits: [
         .trait(name: "SQLite", description: "The sqlite backend (needs libsqlite3)"),
@@ -338,6 +337,14 @@ if Settings.isFuzzing {
         .executableTarget(
             name: "kv-fuzz", dependencies: ["KVFuzzTargets"], path: "Tests/Fuzz/Driver",
             linkerSettings: [.unsafeFlags(["-sanitize=fuzzer,address"])]),
+    ]
+}
+
+// The Makefile's debug builds add the libraries that tests load as plugins.
+if Context.environment["WITH_TEST_PLUGINS"] != nil {
+    package.products += [
+        .library(name: "kv_lax_plugin", type: .dynamic, targets: ["KVLaxPlugin"]),
+        .library(name: "kv_swift_plugin", type: .dynamic, targets: ["KVSwiftPlugin"]),
     ]
 }
 
@@ -402,8 +409,8 @@ func tests(
     resources: [Resource] = []
 ) -> Target {
     .testTarget(
-        name: name, dependencies: dependencies + ["KVTestSupport"], path: "Tests/\(kind)/\(name)", exclude: exclude,
-        resources: resources, swiftSettings: Settings.strict + Settings.testIndex)
+        name: name, dependencies: dependencies + ["KVTestSupport", "CSerialTests"], path: "Tests/\(kind)/\(name)",
+        exclude: exclude, resources: resources, swiftSettings: Settings.strict + Settings.testIndex)
 }
 
 extension Target.Dependency {

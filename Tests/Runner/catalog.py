@@ -16,14 +16,15 @@ GROUPS = {
     "simulation": "the protocol model, and the simulators' full seed counts",
     "slow": "conformance of the other backends, the examples' packages and deployments, and the largest requests",
     "all": "`make test-all`: the groups unit, extended, tools, system, simulation and slow",
+    "sample": "a seventh of the tests of `slow`, which --seed selects",
     "seeds": "both simulators and the nemesis, with the seeds that --seed selects",
     "simulated-seeds": "those of them that need no real process or clock",
     "long": "`make test-long`",
     "faults": "slow Python suites that the long jobs run",
 }
 PARTS_OF_ALL = {"unit", "extended", "tools", "system", "simulation", "slow"}
-SHORT = {"TEST_SHORT": "1"}
-"""Leaves out the example backends, and runs a sample of the slowest tests' seeds and arguments."""
+SHARES = 7
+"""The group `sample` runs one in this many tests. It shares no factor with the step between CI's seeds."""
 SIMULATOR = ".build/release/kv-cluster-sim"
 BROKEN = "BrokenBackendTests/"
 CONFORMANCE = r"ConformanceTests/conformance\("
@@ -74,14 +75,17 @@ def cluster(name: str, groups: str, **more) -> Swift:
     return Swift(name=name, groups=groups, target="KVClusterTests", is_serial=False, **more)
 
 
-def conformance(name: str, groups: str, types: str, environment: dict[str, str]) -> Swift:
-    return backends(
-        f"conformance-{name}", groups, only=CONFORMANCE, environment=environment | {"TEST_CONFORMANCE": types}
-    )
+def conformance(name: str, groups: str, types: str) -> Swift:
+    return backends(f"conformance-{name}", groups, only=CONFORMANCE, environment={"TEST_CONFORMANCE": types})
+
+
+def sample(suite: Suite) -> Suite:
+    environment = suite.environment | {"TEST_SHARES": str(SHARES)}
+    return dataclasses.replace(suite, name=f"{suite.name}-sample", groups="sample", environment=environment)
 
 
 def unit(target: str) -> list[Swift]:
-    whole = Swift(name=target, groups="unit short", target=target, environment=SHORT)
+    whole = Swift(name=target, groups="unit short", target=target)
     if not (part := DIVIDED.get(target)):
         return [whole]
     return [
@@ -97,10 +101,10 @@ SIMULATIONS = [
 ]
 EXTENDED = [
     backends("plugin-backends", "extended", omit=f"{CONFORMANCE}|{BROKEN}"),
-    conformance("rocksdb", "slow", "^plugin:rocksdb$", {}),
-    conformance("plugins", "slow", "^plugin:(?!rocksdb$)", {}),
-    conformance("sqlite-formats", "slow", "^sqlite-", {}),
-    conformance("lax", "slow", "^lax$", {}),
+    conformance("rocksdb", "slow", "^plugin:rocksdb$"),
+    conformance("plugins", "slow", "^plugin:(?!rocksdb$)"),
+    conformance("sqlite-formats", "slow", "^sqlite-"),
+    conformance("lax", "slow", "^lax$"),
     # Only a debug build checks assertions and exclusive access. Consecutive seeds select each profile in turn.
     Program(name="cluster-simulation-debug", groups="extended", line=".build/debug/kv-cluster-sim run 0...34"),
     backends("broken-backends", "extended", only=BROKEN),
@@ -110,10 +114,10 @@ PARTLY_SHORT = ["KVBackendsTests", "KVStoreTests"]
 SLOW_TARGETS = ["KVNodeTests", "KVNodeHTTPTests", "KVBackendBenchTests", *DIVIDED]
 OTHER_TARGETS = {path.name for path in (ROOT / "Tests/Unit").glob("*Tests")} - {*SLOW_TARGETS, *PARTLY_SHORT}
 UNIT = [
-    conformance("file", "unit short", "^file$", SHORT),
-    conformance("sqlite", "unit short", "^sqlite$", SHORT),
-    conformance("lmdb-memory", "unit short", "^(?!file$|sqlite$)", SHORT),
-    backends("backends", "unit short", omit=f"{CONFORMANCE}|{BROKEN}", environment=SHORT),
+    conformance("file", "unit short", "^file$"),
+    conformance("sqlite", "unit short", "^sqlite$"),
+    conformance("lmdb-memory", "unit short", "^(?!file$|sqlite$)"),
+    backends("backends", "unit short", omit=f"{CONFORMANCE}|{BROKEN}"),
     Swift(name="KVStoreTests", groups="unit short", target="KVStoreTests", omit="ParityTests/"),
     *(suite for target in SLOW_TARGETS for suite in unit(target)),
 ]
@@ -121,6 +125,7 @@ SYSTEM = [
     cluster("cluster", "system"),
     system("scenarios", "Backends/Scenarios", only="test_usual.py"),
     system("scenarios-slow", "Backends/Scenarios", "slow", only="test_slow.py", minutes=40),
+    system("embedded-faults", "Embedded", omit="test_operation.py"),
     system("redis", "Redis", python="redis-clients"),
     system("recovery", "Operator", only="test_procedures.py"),
     system("backend-example", "Backends", "slow", only="test_example.py"),
@@ -194,6 +199,7 @@ LONG = [
     *(long(target, f"make {target} SEED=$seed") for target in ("nemesis", "ha-faults", "app-faults", "redis-long")),
     long("sessions", "make session-faults SEED=$seed"),
     long("postgresql", "make postgresql-test"),
+    long("plain-swift", "Tests/System/Library/plain-swift"),
     long("outside-package", "Tests/System/Library/outside"),
     long("api-docs", "make api-docs"),
     long("fuzz", "Tests/Fuzz/run"),
@@ -203,16 +209,19 @@ LONG = [
     long("backup-seeds", backup_seeds(200)),
     long("cluster-seeds-long", "make sim-cluster SEEDS=$seed...$((seed + 2999))"),
     *(long(f"proof-{part}", f"FIRST_SEED=$seed make proof PART={part}") for part in range(10)),
-    system("embedded-faults", "Embedded", "faults", omit="test_operation.py", minutes=60),
     system("postgresql-backend", "Backends", "faults", only="long_*.py", minutes=30),
     system("redis-clients", "Redis", "faults", only="long_*.py", python="redis-clients", minutes=60),
 ]
 QUICK_UNIT = [suite for target in sorted(OTHER_TARGETS) for suite in unit(target)]
-SUITES: list[Suite] = [*SIMULATIONS, *EXTENDED, *UNIT, *SYSTEM, *TOOLS, *QUICK_UNIT, *SEEDS, *LONG]
+UNDIVIDED = {"backend-example", "limits-short"}
+"""Slow suites without a cheap part: the first builds a package, and the second needs the machine to itself."""
+SAMPLES = [sample(suite) for suite in (*EXTENDED, *SYSTEM) if suite.groups == "slow" and suite.name not in UNDIVIDED]
+SUITES: list[Suite] = [*SIMULATIONS, *EXTENDED, *UNIT, *SYSTEM, *TOOLS, *QUICK_UNIT, *SAMPLES, *SEEDS, *LONG]
 
 
 def runs_kv(suite: Suite) -> bool:
-    return suite not in (*SIMULATIONS, *EXTENDED) and not {"unit", "tools"} & set(suite.groups.split())
+    without_kv = (*SIMULATIONS, *EXTENDED, *map(sample, EXTENDED))
+    return suite not in without_kv and not {"unit", "tools"} & set(suite.groups.split())
 
 
 def runs_servers(suite: Suite) -> bool:

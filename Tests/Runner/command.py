@@ -39,7 +39,9 @@ def linked_arguments(directory: pathlib.Path, description: str) -> tuple[argpars
     given, unknown = parser.parse_known_intermixed_args()
     here = [suite for suite in catalog.SUITES if isinstance(suite, Python) and ROOT / suite.directory == directory]
     given.patterns += given.names
-    given.names = [suite.name for suite in here if given.long or "faults" not in suite.groups]
+    given.names = [
+        suite.name for suite in here if suite not in catalog.SAMPLES and (given.long or "faults" not in suite.groups)
+    ]
     return given, unknown
 
 

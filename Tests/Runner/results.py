@@ -1,6 +1,7 @@
 """Reads a suite's test counts from its output, and formats the report."""
 
 import dataclasses
+import os
 import pathlib
 import re
 
@@ -8,6 +9,7 @@ from suites import Python, Suite, Swift
 
 SWIFT_NAME = r'Test (?!run with|case )(".*?"|\S+?\(.*?\))'
 FAILURE = re.compile(r"✘|(error|fatal|violation):|Fatal error|Crash|FAIL|VIOLATION|^ERROR")
+MISSING_TOOL = re.compile(r"""skipped:? ["'](install [^"'\n]*)""")
 EXCERPT_LINES = 60
 EXCERPT_COLUMNS = 400
 
@@ -61,6 +63,8 @@ class Result:
         # Swift Testing exits with EX_UNAVAILABLE when a filter selects nothing, and unittest with 5 since Python 3.12.
         elif status != 0 and not failed and not (counts and total == 0 and status in (5, 69)):
             problem = f"exit status {status}"
+        elif "CI" in os.environ and (missing := MISSING_TOOL.search(text)):
+            problem = f"CI must not skip tests for lack of a tool: {missing[1]}"
         passed = max(0, total - failed - skipped)
         return cls(suite.name, seconds, log, passed, failed or int(bool(problem)), skipped, problem)
 

@@ -44,6 +44,7 @@ class Job:
     def __init__(self, suite: Suite, options: Options, ports: str, is_shown: bool):
         self.suite, self._log, self._began = suite, options.logs / f"{suite.name}.log", time.monotonic()
         own = {"TEST_PORTS": ports, "PYTHONUNBUFFERED": "1"}
+        own |= {} if suite.is_short else {"TEST_FULL": "1"}
         own |= {} if options.seed is None else {"TEST_SEED": str(options.seed)}
         # A shell reports a missing program in the log, like any other failure.
         command = ["sh", "-c", LOWEST_PRIORITY if options.is_background else 'exec "$@"', "sh", *suite.command(options)]

@@ -31,6 +31,11 @@ class Suite:
     minutes: float = 20
     """After this time the suite counts as hung. It is not an expected duration."""
 
+    @property
+    def is_short(self) -> bool:
+        """Whether it leaves out the example backends and most of the slowest tests' seeds, as `swift test` does."""
+        return "short" in self.groups.split()
+
     def command(self, options: Options) -> list[str]:
         raise NotImplementedError
 
@@ -51,7 +56,9 @@ class Swift(Suite):
         wanted = f"(?=.*(?:{'|'.join(options.patterns)}))" if options.patterns else ""
         command += ["--filter", rf"^{wanted}{self.target}\.(?:{self.only})"]
         command += ["--skip", rf"^{self.target}\.(?:{self.omit})"] if self.omit else []
-        return command + ["--no-parallel"] * self.is_serial
+        # Tests/Support/CSerialTests limits the concurrency of `swift test`.
+        concurrent = ["--experimental-maximum-parallelization-width", "999"]
+        return command + (["--no-parallel"] if self.is_serial else concurrent)
 
 
 @dataclasses.dataclass(frozen=True, kw_only=True)

@@ -9,6 +9,7 @@ import re
 import subprocess
 import tempfile
 import unittest
+from unittest import mock
 
 import catalog
 import command
@@ -51,6 +52,23 @@ class RunTests(unittest.TestCase):
         found = self.run_suites(self.python(MODULE), program("good", "true"), program("bad", "false | true; true"))
         self.assertEqual(found, (1, "2 passed, 2 failed, 1 skipped"))
         self.assertIn("AssertionError: the reason", self.output)
+
+    def test_a_skip_for_a_missing_tool_fails_only_in_ci(self):
+        suite = self.python(MODULE.replace('"no"', '"install helm"'))
+        for variables, expected in (({"CI": "true"}, 1), ({}, 0)):
+            with mock.patch.dict(os.environ):
+                os.environ.pop("CI", None)
+                os.environ.update(variables)
+                self.assertEqual(self.run_suites(suite, patterns=("skipped",))[0], expected)
+        self.assertIn("1 skipped", self.output)
+
+    def test_consecutive_seeds_of_ci_sample_every_test_once(self):
+        lines = "".join(f"    def test_{number}(self): print('ran', {number})\n" for number in range(10))
+        suite, ran = catalog.sample(self.python(f"import unittest\nclass Tests(unittest.TestCase):\n{lines}")), []
+        for commit in range(catalog.SHARES):
+            self.assertEqual(self.run_suites(suite, seed=commit * 100_000)[0], 0)
+            ran += map(int, re.findall(r"ran (\d+)", self.output))
+        self.assertCountEqual(ran, range(10))
 
     def test_a_pattern_selects_tests(self):
         suite = self.python(MODULE)
@@ -102,7 +120,8 @@ class RunTests(unittest.TestCase):
 
 class CatalogTests(unittest.TestCase):
     def test_every_python_test_file_is_in_one_suite(self):
-        listed = [path for suite in catalog.SUITES if isinstance(suite, Python) for path in suite.files()]
+        whole = [suite for suite in catalog.SUITES if isinstance(suite, Python) and suite not in catalog.SAMPLES]
+        listed = [path for suite in whole for path in suite.files()]
         files = [path for pattern in ("test_*.py", "long_*.py") for path in (ROOT / "Tests").rglob(pattern)]
         self.assertCountEqual(listed, [path for path in files if "unittest" in path.read_text() or path in listed])
 
@@ -140,8 +159,8 @@ class CatalogTests(unittest.TestCase):
         script = (ROOT / ".ci/run").read_text()
         steps = re.search(r"step: \[(.*?)\]", (ROOT / ".github/workflows/ci.yml").read_text())[1]
         self.assertCountEqual([*steps.split(", "), "long"], re.findall(r"^step_(\w+)\(", script, re.MULTILINE))
-        groups = re.findall(r"Tests/run (\w[\w-]*)", script)
-        self.assertEqual(catalog.select(["short", *groups]), catalog.select(["short", "all", "seeds"]))
+        groups = " ".join(re.findall(r"Tests/run((?: \w[\w-]*)+)", script)).split()
+        self.assertEqual(catalog.select(["short", *groups]), catalog.select(["short", "all", "sample", "seeds"]))
 
     def test_names_are_unique(self):
         names = [*catalog.GROUPS, *(suite.name for suite in catalog.SUITES)]

@@ -19,7 +19,7 @@ class S3Tests(BackupCase):
     def serve(self):
         rclone = shutil.which("rclone", path=PATH)
         if not rclone or b"--auth-key" not in subprocess.run([rclone, "serve", "s3", "-h"], capture_output=True).stdout:
-            self.skipTest("needs rclone 1.65 or newer: .ci/install-dependencies s3")
+            self.skipTest("install rclone 1.65 or newer: .ci/install-dependencies s3")
         address, root = free_address(), os.path.join(self.folder, "s3")
         os.makedirs(os.path.join(root, "kv-backups"))
         command = [rclone, "serve", "s3", root, "--addr", host_port(address), "--auth-key", "ACCESS_KEY,SECRET_KEY"]

@@ -2,7 +2,7 @@ import KVTestSupport
 import Testing
 
 /// Invalid requests, sent to a node and through the controller. Each gets a clear response, and no data is lost.
-@Suite struct BadRequestTests {
+@Suite(.needsFullRun) struct BadRequestTests {
     private struct Case {
         var method = "GET"
         var target: String

@@ -4,7 +4,7 @@ import KVClient
 import Testing
 
 /// Checks that the examples in Sources/Clients/Swift/README.md match the code compiled here, and that they run.
-@Suite struct ClientPageTests {
+@Suite(.needsFullRun) struct ClientPageTests {
     @Test func `the examples run and match those in the Swift client README`() async throws {
         try await Cluster.with { cluster in
             let ports = cluster.nodes.prefix(3).map { cluster.node($0).port }

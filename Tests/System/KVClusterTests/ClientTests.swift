@@ -4,7 +4,7 @@ import Synchronization
 import Testing
 
 /// The client library on a cluster whose nodes are killed one at a time. No write is lost, duplicated or unreported.
-@Suite struct ClientTests {
+@Suite(.needsFullRun) struct ClientTests {
     /// The writers' operations and their outcomes.
     private struct Log {
         var added = 0

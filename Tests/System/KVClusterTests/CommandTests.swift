@@ -3,7 +3,7 @@ import KVTestSupport
 import Testing
 
 /// `kv` as a client of a running cluster: results on standard output, exit codes for scripts.
-@Suite struct CommandTests {
+@Suite(.needsFullRun) struct CommandTests {
     @Test func `client commands print results and exit with the correct code`() async throws {
         try await Cluster.with(.withoutMoves) { cluster in
             let put = try await cluster.command("put", "greeting", "hello")

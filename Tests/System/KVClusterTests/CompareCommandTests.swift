@@ -3,7 +3,7 @@ import KVTestSupport
 import Testing
 
 /// `kv backend compare` as a user runs it.
-@Suite struct CompareCommandTests {
+@Suite(.needsFullRun) struct CompareCommandTests {
     private static let quick = ["--rounds", "3", "--duration", "1ms"]
     private let logs: TestDirectory
     private let disk: TestDirectory

@@ -4,7 +4,7 @@ import Synchronization
 import Testing
 
 /// Conditions, counters, listings, raw bodies and expiry, through any node and the controller.
-@Suite struct ConditionTests {
+@Suite(.needsFullRun) struct ConditionTests {
     @Test func `conditional requests are enforced on any node`() async throws {
         try await Cluster.with { cluster in
             let (one, two, through) = (cluster.node("worker1"), cluster.node("worker2"), cluster.controller)

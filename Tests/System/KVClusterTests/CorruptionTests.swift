@@ -3,7 +3,7 @@ import KVTestSupport
 import Testing
 
 /// Data directories that are corrupted while their node is stopped.
-@Suite struct CorruptionTests {
+@Suite(.needsFullRun) struct CorruptionTests {
     private func corrupt(_ backend: String, of node: String, in cluster: Cluster) throws {
         let directory = "\(cluster.directory)/data/\(node)"
         // Without these files nothing can be trusted. A node has state only for its own partitions.

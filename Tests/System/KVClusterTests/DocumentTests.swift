@@ -4,7 +4,7 @@ import KVTestSupport
 import Testing
 
 /// Every JSON response has a type that declares all its fields.
-@Suite struct DocumentTests {
+@Suite(.needsFullRun) struct DocumentTests {
     /// Decodes a response, and compares it with the result of encoding it again.
     private func compare<Document: Codable>(_ server: HTTP, _ target: String, _ type: Document.Type) async throws {
         try compare(try await server.get(target), target, type)

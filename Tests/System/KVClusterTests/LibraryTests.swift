@@ -7,7 +7,7 @@ import Logging
 import Testing
 
 /// The `kv` command operates a cluster whose nodes run inside another program.
-@Suite struct LibraryTests {
+@Suite(.needsFullRun) struct LibraryTests {
     @Test func `TLS, tokens, status, the console and backups work on nodes configured in code`() async throws {
         // These nodes share their threads with the other tests, so they must count among the running clusters.
         await ClusterSlots.shared.take()

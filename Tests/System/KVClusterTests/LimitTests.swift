@@ -5,7 +5,8 @@ import Testing
 private let prlimit = "/usr/bin/prlimit"
 
 /// The operating system's per-process limits are reached, and then raised while the process runs.
-@Suite(.enabled(if: FileManager.default.isExecutableFile(atPath: prlimit))) struct LimitTests {
+@Suite(.needsFullRun, .enabled(if: FileManager.default.isExecutableFile(atPath: prlimit), "install util-linux"))
+struct LimitTests {
     @Test(arguments: ["file", "sqlite", "lmdb"])
     func `a node rejects writes at the file size limit and recovers when it is lifted`(_ backend: String) async throws {
         var settings = ClusterSettings()

@@ -3,7 +3,7 @@ import KVTestSupport
 import Testing
 
 /// A backend becomes unusable while its node runs.
-@Suite struct LiveCorruptionTests {
+@Suite(.needsFullRun) struct LiveCorruptionTests {
     private func settings(_ backend: String, nodes: Int = 3) -> ClusterSettings {
         var settings = ClusterSettings.withoutMoves
         settings.backends = [String](repeating: backend, count: nodes)

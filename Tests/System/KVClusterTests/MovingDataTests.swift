@@ -3,7 +3,7 @@ import KVTestSupport
 import Testing
 
 /// Moves data to another backend through its replicas, and to another cluster.
-@Suite struct MovingDataTests {
+@Suite(.needsFullRun) struct MovingDataTests {
     private func fill(_ cluster: Cluster, _ log: WriteLog, count: Int = 96) async throws {
         let servers = cluster.servers()
         try await concurrently(0..<count) { index in

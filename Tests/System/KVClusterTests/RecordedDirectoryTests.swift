@@ -4,7 +4,7 @@ import Testing
 
 /// Checks that the data directories of released versions, one for each backend and one for the controller, resume from
 /// where they were stopped or killed. See `Tests/Releases/README.md`.
-@Suite struct RecordedDirectoryTests {
+@Suite(.needsFullRun) struct RecordedDirectoryTests {
     private static let servers = ["controller", "worker1", "worker2", "worker3"]
 
     /// The expected values of keys, by their paths; `null` for deleted keys.

@@ -3,7 +3,7 @@ import KVTestSupport
 import Testing
 
 /// Lost and restored data directories in a running cluster, and the commands that recover from that.
-@Suite struct RecoveryTests {
+@Suite(.needsFullRun) struct RecoveryTests {
     @Test func `requests continue if the controller loses its directory, and it recovers from the nodes`() async throws
     {
         try await Cluster.with { cluster in

@@ -3,7 +3,7 @@ import KVTestSupport
 import Testing
 
 /// A cluster with certificates and tokens, from the commands that docs/security.md shows.
-@Suite struct SecurityTests {
+@Suite(.needsFullRun) struct SecurityTests {
     @Test func `a secured cluster serves only clients with a token`() async throws {
         var settings = ClusterSettings()
         settings.securityDirectory = "security"

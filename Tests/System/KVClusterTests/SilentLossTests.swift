@@ -3,7 +3,7 @@ import KVTestSupport
 import Testing
 
 /// A record or metadata vanishes from the backend of a stopped node, which then finds no error in the remaining data.
-@Suite struct SilentLossTests {
+@Suite(.needsFullRun) struct SilentLossTests {
     private func settings(nodes: Int) -> ClusterSettings {
         var settings = ClusterSettings.withoutMoves
         settings.backends = [String](repeating: "file", count: nodes)

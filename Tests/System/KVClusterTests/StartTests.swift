@@ -3,7 +3,7 @@ import KVTestSupport
 import Testing
 
 /// Servers that cannot, or must not, start. Each reports the cause and the fix, and changes nothing.
-@Suite struct StartTests {
+@Suite(.needsFullRun) struct StartTests {
     @Test func `an invalid configuration is rejected with every problem and its location`() async throws {
         try await Cluster.with(starting: false) { cluster in
             let text = try String(contentsOfFile: cluster.configuration, encoding: .utf8)

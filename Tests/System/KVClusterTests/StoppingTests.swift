@@ -5,7 +5,7 @@ import Synchronization
 import Testing
 
 /// Graceful shutdown of servers.
-@Suite struct StoppingTests {
+@Suite(.needsFullRun) struct StoppingTests {
     /// The results of clients' requests. A request has failed if it ended in 504, if its response was truncated, or if
     /// three addresses in a row rejected it.
     private final class Tally: Sendable {

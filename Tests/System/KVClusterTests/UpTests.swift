@@ -4,7 +4,7 @@ import KVTestSupport
 import Testing
 
 /// `kv up`: a whole cluster from one command.
-@Suite struct UpTests {
+@Suite(.needsFullRun) struct UpTests {
     @Test func `kv up starts all processes, restarts crashed ones, and stops cleanly without data loss`() async throws {
         try await Cluster.with(starting: false) { cluster in
             let up = try start(cluster)

@@ -3,7 +3,7 @@ import KVTestSupport
 import Testing
 
 /// The case of `kv backend verify` that runs a real node.
-@Suite struct VerifyCommandTests {
+@Suite(.needsFullRun) struct VerifyCommandTests {
     private let logs: TestDirectory
     private let disk: TestDirectory
 

@@ -3,7 +3,7 @@ import KVTestSupport
 import Testing
 
 /// Runs the README's commands against real processes.
-@Suite struct WalkthroughTests {
+@Suite(.needsFullRun) struct WalkthroughTests {
     @Test func `the walkthrough works as typed`() async throws {
         try await Cluster.with { cluster in
             let health = try await cluster.controller.get("/health")

@@ -2,7 +2,7 @@ import KVTestSupport
 import Testing
 
 /// `kv watch` through the controller, while nodes fail.
-@Suite struct WatchTests {
+@Suite(.needsFullRun) struct WatchTests {
     @Test func `a watch never misses events silently while nodes are killed one at a time`() async throws {
         try await Cluster.with(.withoutMoves) { cluster in
             #expect(try await cluster.command("put", "watched/old", "before").status == 0)

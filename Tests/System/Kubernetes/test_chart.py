@@ -46,7 +46,7 @@ def pod_of(resource):
     return spec if "containers" in spec else None
 
 
-@unittest.skipUnless(tools.find("helm"), "needs helm")
+@unittest.skipUnless(tools.find("helm"), "install helm")
 class Chart(unittest.TestCase):
     def render(self, values, *options, chart=tools.CHART):
         done = helm("template", "kv", chart, "--namespace", "apps", *options, values=values)
@@ -213,7 +213,7 @@ class Chart(unittest.TestCase):
             self.assertFalse(copy.is_symlink())
             self.assertTrue(copy.read_text() == original.read_text(), f"run: cp {original} {copy}")
 
-    @unittest.skipUnless(shutil.which("promtool"), "needs promtool")
+    @unittest.skipUnless(shutil.which("promtool"), "install promtool")
     def test_an_alert_fires_unless_a_backup_is_known_to_be_recent(self):
         created, succeeded = (
             f'kube_cronjob_{name}{{namespace="apps", cronjob="kv-backup"}}'

@@ -102,7 +102,7 @@ class ServerTests(PackageCase):
     @unittest.skipUnless(shutil.which("dpkg"), "requires a Debian-based system")
     def test_rocksdb_package_provides_the_backend(self):
         if subprocess.run(["pkg-config", "--exists", "rocksdb"]).returncode != 0:
-            self.skipTest("requires the RocksDB headers from `make plugins`")
+            self.skipTest("install the RocksDB headers with `make plugins`")
         library = ".build/plugins/libkv_rocksdb.so"
         run("make", "--silent", library, cwd=ROOT)
         run(PACKAGING / "deb-rocksdb", KV, ROOT / library, self.directory)

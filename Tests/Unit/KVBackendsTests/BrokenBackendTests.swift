@@ -1,10 +1,11 @@
 import KVBrokenBackend
 import KVConformance
 import KVProtocols
+import KVTestSupport
 import Testing
 
 /// Checks that the suite detects backends that violate the contract in ways that ordinary tests miss.
-@Suite struct BrokenBackendTests {
+@Suite(.enabled(if: !TestRun.isShort, "`make test-all` runs it")) struct BrokenBackendTests {
     private func suite(_ fault: BrokenBackend.Fault) throws -> ConformanceSuite {
         let worker = try #require(ConformanceWorker.forTests, "the worker was not built")
         return ConformanceSuite(BrokenBackend.factory(fault), worker: worker)

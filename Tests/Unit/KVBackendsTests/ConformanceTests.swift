@@ -22,7 +22,7 @@ import Testing
         return subject.factory.type.range(of: pattern, options: .regularExpression) != nil
     }
 
-    @Test("every backend passes every case", arguments: selected, ConformanceSuite.cases)
+    @Test("every backend passes every case", arguments: selected, TestRun.share(of: ConformanceSuite.cases))
     func conformance(subject: TestedBackend, test: ConformanceCase) throws {
         let worker = try #require(ConformanceWorker.forTests, "the worker was not built")
         let outcome = try subject.suite(worker: worker).run(test)

@@ -8,6 +8,8 @@ import Testing
 extension Trait where Self == ConditionTrait {
     /// The short run needs no RocksDB, and leaves out all example backends.
     static var needsExamples: Self { .enabled(if: !TestRun.isShort, "`make test-all` runs it") }
+
+    static func needs(_ program: String) -> Self { .enabled(if: TestRun.isInstalled(program), "install \(program)") }
 }
 
 /// The backends in `Sources/Backends/PluginExamples`, built as the guide describes, and optionally one more that a

@@ -30,11 +30,10 @@ private final class QuotaDisk {
     }
 }
 
-@Test(.enabled(if: geteuid() == 0, "needs root")) func `the tools for the quota tests are installed`() {
-    #expect(output(of: "/usr/bin/env", ["mkfs.btrfs", "--version"]) != nil, "install btrfs-progs")
-}
-
-@Suite(.serialized, .enabled(if: QuotaDisk.isAvailable, "needs root and a kernel with btrfs")) struct QuotaTests {
+@Suite(
+    .serialized, .enabled(if: geteuid() == 0, "needs root"), .needs("mkfs.btrfs"), .needs("python3"),
+    .enabled(if: QuotaDisk.isAvailable, "needs a kernel with btrfs"))
+struct QuotaTests {
     @Test(arguments: TestedBackend.builtIn.filter(\.isDurable))
     func `over quota a backend reads, rejects writes, and recovers`(_ subject: TestedBackend) throws {
         let disk = try #require(try QuotaDisk())

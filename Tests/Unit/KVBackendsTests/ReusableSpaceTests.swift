@@ -35,8 +35,6 @@ import Testing
     }
 
     #if LMDB
-    private static let python = "/usr/bin/python3"
-
     /// Begins to read, as `mdb_copy` does, and is killed during the read.
     private static let killedReader = """
         import ctypes, os, sys
@@ -48,16 +46,15 @@ import Testing
         os.kill(os.getpid(), 9)
         """
 
-    @Test
+    @Test(.needs("python3"))
     func `a killed reader does not prevent lmdb from reusing pages`() throws {
-        try #require(FileManager.default.isExecutableFile(atPath: Self.python), "install python3")
         let subject = try #require(TestedBackend.named("lmdb"))
         let directory = try TestDirectory()
         let backend = try subject.open(directory)
         let reader = Process()
         let pipe = Pipe()
-        reader.executableURL = URL(fileURLWithPath: Self.python)
-        reader.arguments = ["-c", Self.killedReader, directory.path]
+        reader.executableURL = URL(fileURLWithPath: "/usr/bin/env")
+        reader.arguments = ["python3", "-c", Self.killedReader, directory.path]
         reader.standardOutput = pipe
         try reader.run()
         #expect(pipe.fileHandleForReading.readDataToEndOfFile() == Data("reads\n".utf8))

@@ -7,24 +7,23 @@ import Testing
 @testable import KVSQLiteBackend
 
 @Suite struct SQLiteBackendTests {
-    private static let shell = "/usr/bin/sqlite3"
+    private func shell(_ arguments: [String]) -> String? { output(of: "/usr/bin/env", ["sqlite3"] + arguments) }
 
     private func open(_ directory: TestDirectory) throws(StorageError) -> SQLiteBackend {
         try SQLiteBackend(BackendContext(path: directory.path, partitions: 8))
     }
 
-    @Test("the sqlite3 shell reads the table while the backend is open")
+    @Test("the sqlite3 shell reads the table while the backend is open", .needs("sqlite3"))
     func readableWithShell() throws {
-        try #require(FileManager.default.isExecutableFile(atPath: Self.shell), "install the sqlite3 shell")
         let directory = try TestDirectory()
         let backend = try open(directory)
         try backend.put(Key("mykey"), Array("myvalue".utf8), 42)
         try backend.put(Key("gone"), nil, 43)
         let file = "\(directory.path)/kv.sqlite3"
         let query = "SELECT key, CAST(value AS TEXT), sequence FROM records ORDER BY sequence"
-        #expect(output(of: Self.shell, ["-readonly", file, query]) == "mykey|myvalue|42\ngone||43\n")
-        #expect(output(of: Self.shell, ["-readonly", file, "PRAGMA integrity_check"]) == "ok\n")
-        #expect(output(of: Self.shell, [file, "UPDATE records SET key = 'other' WHERE key = 'mykey'"]) != nil)
+        #expect(shell(["-readonly", file, query]) == "mykey|myvalue|42\ngone||43\n")
+        #expect(shell(["-readonly", file, "PRAGMA integrity_check"]) == "ok\n")
+        #expect(shell([file, "UPDATE records SET key = 'other' WHERE key = 'mykey'"]) != nil)
         let other = try Key("other")
         let entries = try backend.scan(ScanRequest(partition: Key("mykey").partition, limit: 5)).entries
         #expect(entries.contains { $0.key == other && $0.record == nil }, "a row under another key must not be served")
@@ -82,11 +81,11 @@ import Testing
             (5, 8, 10, 11, 13, 18)
     }
 
-    @Test("another application's database is rejected")
+    @Test("another application's database is rejected", .needs("sqlite3"))
     func foreign() throws {
         let directory = try TestDirectory()
         let file = "\(directory.path)/kv.sqlite3"
-        try #require(output(of: Self.shell, [file, "CREATE TABLE t(x)"]) != nil)
+        try #require(shell([file, "CREATE TABLE t(x)"]) != nil)
         #expect(code { _ = try open(directory) } == .foreign)
         try Data(repeating: 7, count: 10_000).write(to: URL(fileURLWithPath: file))
         #expect(code { _ = try open(directory) } == .damaged)

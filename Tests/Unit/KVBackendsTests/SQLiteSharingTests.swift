@@ -33,7 +33,8 @@ import Testing
 
     /// The last process to close a database removes its log. The locks that show other processes are lost as soon as
     /// this process closes any descriptor of the file.
-    @Test func `a shell that opens and closes the database leaves the active writer's log intact`() throws {
+    @Test(.needs("python3"))
+    func `a shell that opens and closes the database leaves the active writer's log intact`() throws {
         let directory = try TestDirectory()
         let backend = try open(directory)
         try backend.put(Key("key"), [1])

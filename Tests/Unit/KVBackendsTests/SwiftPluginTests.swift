@@ -10,7 +10,9 @@ import Testing
     private static let library = URL(filePath: CommandLine.arguments[0]).resolvingSymlinksInPath()
         .deletingLastPathComponent().appending(path: "libkv_swift_plugin.so").path
 
-    @Test(.enabled(if: FileManager.default.fileExists(atPath: library)), arguments: ConformanceSuite.cases)
+    @Test(
+        .enabled(if: FileManager.default.fileExists(atPath: library), "install it with `make debug-build`"),
+        arguments: ConformanceSuite.cases)
     func `an exported backend passes every case`(test: ConformanceCase) throws {
         let suite = ConformanceSuite(
             try BackendRegistry.factory(type: "plugin"),

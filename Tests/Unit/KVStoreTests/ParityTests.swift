@@ -1,10 +1,11 @@
 import KVClient
 import KVProtocols
 import KVStoreTesting
+import KVTestSupport
 import Testing
 
 /// The in-process client and the HTTP client give the same results and errors.
-@Suite struct ParityTests {
+@Suite(.enabled(if: !TestRun.isShort, "`make test-all` runs it")) struct ParityTests {
     /// Runs calls under its own prefix, and records each result without that prefix and without version numbers.
     private struct Transcript {
         let store: StoreClient
