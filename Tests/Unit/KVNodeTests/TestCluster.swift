@@ -142,10 +142,13 @@ final class TestCluster: Sendable {
         try FileManager.default.removeItem(at: directory)
     }
 
+    /// The ports are in this suite's range below the ephemeral ones, where no other socket takes them in the meantime.
     private static func freePorts(_ count: Int) throws -> [Int] {
-        let group = MultiThreadedEventLoopGroup.singleton
-        let channels = try (0..<count).map { _ in
-            try ServerBootstrap(group: group).bind(host: "127.0.0.1", port: 0).wait()
+        let bounds = ProcessInfo.processInfo.environment["TEST_PORTS"]?.split(separator: "-").compactMap { Int($0) }
+        var channels: [any Channel] = []
+        for port in ((bounds?.first ?? 12_000)...(bounds?.last ?? 31_999)).shuffled() where channels.count < count {
+            let bootstrap = ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
+            if let channel = try? bootstrap.bind(host: "127.0.0.1", port: port).wait() { channels.append(channel) }
         }
         let ports = channels.compactMap { $0.localAddress?.port }
         for channel in channels { try channel.close().wait() }
