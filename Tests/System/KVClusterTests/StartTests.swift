@@ -47,7 +47,7 @@ import Testing
                 (cluster.addresses.peer[1], ["node", "--name", "worker2"]),
             ]
             for (port, command) in ports {
-                let holder = try #require(Listener(port))
+                let holder = try #require(HeldPort(port))
                 defer { holder.close() }
                 let result = try await run(
                     cluster.executable, command + ["--config", cluster.configuration],

@@ -30,7 +30,7 @@ import Testing
 
     @Test func `kv up exits with the reason when a process can't start`() async throws {
         try await Cluster.with(starting: false) { cluster in
-            let holder = try #require(Listener(cluster.addresses.listen[2]))
+            let holder = try #require(HeldPort(cluster.addresses.listen[2]))
             defer { holder.close() }
             let result = try await run(
                 cluster.executable, ["up", "--config", cluster.configuration], log: "\(cluster.directory)/up",
@@ -46,7 +46,7 @@ import Testing
 
     @Test func `kv up starts nothing on another cluster's ports, and stops all if one process fails`() async throws {
         try await Cluster.with(starting: false) { cluster in
-            let holder = try #require(Listener(cluster.addresses.controller))
+            let holder = try #require(HeldPort(cluster.addresses.controller))
             let taken = try await cluster.failing("up", "--config", cluster.configuration)
             holder.close()
             #expect(taken.status == 1 && taken.errors.hasPrefix("kv: cannot start controller: "), "\(taken.errors)")

@@ -62,7 +62,7 @@ final class TestCluster: Sendable {
                 heartbeatMilliseconds: 50, failAfterMilliseconds: failAfter, replaceAfterMilliseconds: replaceAfter,
                 bootstrapWaitMilliseconds: 60_000),
             backend: backend, logger: Logger(label: "controller") { _ in SwiftLogNoOpLogHandler() })
-        ports = try Self.freePorts(nodes)
+        ports = (0..<nodes).map { _ in Ports.free() }
         let controller = controller
         controllerTask = Task { await controller.run() }
     }
@@ -142,18 +142,6 @@ final class TestCluster: Sendable {
         try FileManager.default.removeItem(at: directory)
     }
 
-    /// The ports are in this suite's range below the ephemeral ones, where no other socket takes them in the meantime.
-    private static func freePorts(_ count: Int) throws -> [Int] {
-        let bounds = ProcessInfo.processInfo.environment["TEST_PORTS"]?.split(separator: "-").compactMap { Int($0) }
-        var channels: [any Channel] = []
-        for port in ((bounds?.first ?? 12_000)...(bounds?.last ?? 31_999)).shuffled() where channels.count < count {
-            let bootstrap = ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
-            if let channel = try? bootstrap.bind(host: "127.0.0.1", port: port).wait() { channels.append(channel) }
-        }
-        let ports = channels.compactMap { $0.localAddress?.port }
-        for channel in channels { try channel.close().wait() }
-        return ports
-    }
 }
 
 /// Heartbeats without HTTP.

@@ -3,8 +3,7 @@ import KVBackends
 import KVClient
 import KVProtocols
 import KVServer
-import NIOCore
-import NIOPosix
+import KVTestSupport
 import Testing
 
 /// A cluster inside an application, as the library's documentation shows it.
@@ -22,7 +21,7 @@ import Testing
         let directory = FileManager.default.temporaryDirectory.appending(path: "kv-embedded-\(UUID().uuidString)").path
         try FileManager.default.createDirectory(atPath: directory, withIntermediateDirectories: true)
         defer { do { try FileManager.default.removeItem(atPath: directory) } catch { Issue.record(error) } }
-        let ports = try await freePorts(3)
+        let ports = (0..<3).map { _ in Ports.free() }
         let text = """
             {
               "cluster": { "name": "embedded", "partitions": 4, "replication": { "replicas": 1 },
@@ -35,17 +34,6 @@ import Testing
             """
         try Data(text.utf8).write(to: URL(filePath: "\(directory)/cluster.json"))
         try await body("\(directory)/cluster.json", ports)
-    }
-
-    private func freePorts(_ count: Int) async throws -> [Int] {
-        var listeners: [any Channel] = []
-        for _ in 0..<count {
-            let bootstrap = ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
-            listeners.append(try await bootstrap.bind(host: "127.0.0.1", port: 0).get())
-        }
-        let ports = listeners.compactMap { $0.localAddress?.port }
-        for listener in listeners { try await listener.close() }
-        return ports
     }
 
     @Test func `a node serves requests with a custom backend`() async throws {

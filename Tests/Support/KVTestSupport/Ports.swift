@@ -4,7 +4,7 @@ import Synchronization
 
 /// Allocates free local ports, each only once. They are below the ephemeral range, because an outgoing connection could
 /// otherwise take a port while its server is restarting.
-enum Ports {
+package enum Ports {
     private static let given = Mutex<Set<Int>>([])
 
     /// Tests/run gives each suite its own part of the range.
@@ -13,7 +13,7 @@ enum Ports {
         return (bounds?.first ?? 12_000)...(bounds?.last ?? 31_999)
     }()
 
-    static func free() -> Int {
+    package static func free() -> Int {
         given.withLock { given in
             while true {
                 let port = Int.random(in: range)
@@ -25,20 +25,23 @@ enum Ports {
     }
 
     private static func isFree(_ port: Int) -> Bool {
-        guard let listener = Listener(port) else { return false }
-        listener.close()
+        guard let held = HeldPort(port) else { return false }
+        held.close()
         return true
     }
 }
 
 /// Holds a port, so that no other process can bind it.
-struct Listener {
+package struct HeldPort {
     private let descriptor: Int32
 
     /// `nil` when the port is taken.
-    init?(_ port: Int) {
+    package init?(_ port: Int) {
         descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue) | Int32(SOCK_CLOEXEC.rawValue), 0)
-        var address = SocketAddress.loopback(port)
+        var address = sockaddr_in()
+        address.sin_family = sa_family_t(AF_INET)
+        address.sin_port = in_port_t(port).bigEndian
+        address.sin_addr.s_addr = inet_addr("127.0.0.1")
         let bound = withUnsafePointer(to: &address) { pointer in
             pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
                 bind(descriptor, $0, socklen_t(MemoryLayout<sockaddr_in>.size))
@@ -50,7 +53,7 @@ struct Listener {
         }
     }
 
-    func close() {
+    package func close() {
         _ = Glibc.close(descriptor)
     }
 }
