@@ -20,7 +20,8 @@ extension ProblemDocument {
         var text = headline
         switch outcome {
         case "not_applied": text += " (nothing was written)"
-        case "unknown": text += " (the write may take effect now, later or never)"
+        case "unknown" where !text.contains("later or never"):
+            text += " (the write may take effect now, later or never)"
         default: break
         }
         return text

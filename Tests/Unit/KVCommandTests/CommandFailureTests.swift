@@ -95,6 +95,12 @@ import Testing
             problem.map { Endpoint.failure(status: 503, $0, isWrite: false).message } == "Service Unavailable: 1 of 2")
     }
 
+    @Test(arguments: ["no response", "no response; it may take effect now, later or never"])
+    func `an unknown outcome is explained once`(detail: String) {
+        let summary = problem(#"{"title":"Gateway Timeout","detail":"\#(detail)","outcome":"unknown"}"#)?.summary
+        #expect(summary?.ranges(of: "may take effect now, later or never").count == 1)
+    }
+
     @Test(arguments: ["", "<html>", "[]", "{}", #"{"title":5}"#])
     func `an invalid problem document is not parsed`(_ body: String) {
         #expect(problem(body) == nil)
