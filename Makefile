@@ -270,6 +270,12 @@ redis-long: fault-dependencies $(if $(KV_EXECUTABLE),,build) ## Test more Redis 
 	Tests/System/Redis/queues $(if $(SEED),--seed $(SEED))
 	Tests/System/Redis/faults $(if $(SEED),--seed $(SEED))
 
+.PHONY: sanitize
+sanitize: fault-dependencies ## Run real clusters under a sanitizer: make sanitize SANITIZER=thread|address [SEED=1]
+	@.ci/install-dependencies certificates
+	@.ci/install-redis-clients
+	$(if $(SEED),TEST_SEED=$(SEED)) Tests/System/Sanitizers/run $(SANITIZER)
+
 .PHONY: limits
 limits: dependencies ## Send every command and route its largest requests, on each backend
 	Tests/System/Limits/run --backend all

@@ -203,6 +203,7 @@ LONG = [
     long("outside-package", "Tests/System/Library/outside"),
     long("api-docs", "make api-docs"),
     long("fuzz", "Tests/Fuzz/run"),
+    *(long(f"{kind}-sanitizer", f"make sanitize SANITIZER={kind} SEED=$seed") for kind in ("thread", "address")),
     long("limits", "make limits"),
     long("kubernetes", "make kubernetes-test"),
     long("operator-seeds", "Tests/System/Operator/run $seed...$((seed + 199)) --jobs 6"),
