@@ -163,11 +163,13 @@ let commandLine: [Target] = [
             "CArguments", "CCommit", "CWatchdog", "KVProtocols", "KVSystem", "KVEssentials", "KVDocuments",
             "KVConfiguration", "KVSnapshot", "KVBackends", "KVConformance", "KVSecurity", "KVHTTP", "KVStorage",
             "KVReplication", "KVTransport", "KVClient", "KVServer", "KVLoad", "KVBackendBench", "KVBackendBaselines",
-            .ifRedis("KVRedisCommands"), .argumentParser, .asyncHTTPClient, .lifecycle, .logging, .nioCore, .nioHTTP1,
-            .nioPosix, .nioSSL, .unixSignals,
-        ], path: "Sources/kv", exclude: ["CArguments", "CCommit", "CWatchdog"], swiftSettings: Settings.strict),
+            "CCrashReport", .ifRedis("KVRedisCommands"), .argumentParser, .asyncHTTPClient, .lifecycle, .logging,
+            .nioCore, .nioHTTP1, .nioPosix, .nioSSL, .unixSignals,
+        ], path: "Sources/kv", exclude: ["CArguments", "CCommit", "CCrashReport", "CWatchdog"],
+        swiftSettings: Settings.strict),
     .target(name: "CArguments", path: "Sources/kv/CArguments"),
     .target(name: "CCommit", path: "Sources/kv/CCommit", cxxSettings: Settings.commit),
+    .target(name: "CCrashReport", path: "Sources/kv/CCrashReport"),
     .target(name: "CWatchdog", path: "Sources/kv/CWatchdog"),
 ]
 

@@ -8,10 +8,10 @@ RUN apt-get update -qq \
         libsqlite3-dev liblmdb-dev liblua5.1-0-dev lua-cjson-dev lua-bitop-dev pkg-config \
     && rm -rf /var/lib/apt/lists/*
 WORKDIR /source
-# Downloads the dependencies in a layer that changes only with the manifest; they stay in SwiftPM's own cache. The
-# bracket makes the lock file optional.
-COPY Package.swift Package.resolve[d] ./
-RUN swift package resolve && rm -rf .build
+# Downloads the tested versions of the dependencies in a layer that rarely changes; they stay in SwiftPM's own cache.
+COPY Package.swift ./
+COPY Sources/Packaging/resolve Sources/Packaging/dependencies.txt Sources/Packaging/
+RUN Sources/Packaging/resolve && rm -rf .build
 # What was compiled lives outside the image: after a change only what it touches is compiled again.
 COPY Sources Sources
 COPY Tests Tests
@@ -20,8 +20,7 @@ ARG KV_COMMIT
 RUN --mount=type=cache,id=kvstore-build,target=/build,sharing=locked \
     flags=$(Sources/Packaging/release-flags) \
     && SWIFT_DETERMINISTIC_HASHING=1 swift build --product kv --scratch-path /build $flags \
-    && install -D -m 0755 /build/release/kv /result/kv \
-    && strip --strip-debug /result/kv
+    && mkdir /result && Sources/Packaging/strip /build/release/kv /result/kv
 
 FROM debian:bookworm-slim
 RUN apt-get update -qq \

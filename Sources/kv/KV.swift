@@ -1,4 +1,5 @@
 import ArgumentParser
+import CCrashReport
 import KVBackends
 import KVConformance
 import KVServer
@@ -61,6 +62,8 @@ struct KV: AsyncParsableCommand {
         // test.
         ConformanceWorker.runIfAsked(RawArguments.all, BackendRegistry.standard)
         CompareWorker.runIfAsked(RawArguments.all)
+        // The parent of those workers reports their crashes.
+        kv_report_crashes()
         if let help = HelpOverview.text(for: Array(RawArguments.all.dropFirst())) { return Terminal.print(help) }
         var commandType: (any ParsableCommand.Type)?
         do {
