@@ -8,7 +8,8 @@ private final class QuotaDisk {
     static let isAvailable = geteuid() == 0 && (try? QuotaDisk()) != nil
 
     private let image: TestDirectory
-    let mount: TestDirectory
+    private let mount: TestDirectory
+    var volume: String { "\(mount.path)/volume" }
 
     init?() throws {
         image = try TestDirectory()
@@ -16,7 +17,7 @@ private final class QuotaDisk {
         let file = "\(image.path)/btrfs"
         guard run("truncate", "-s", "200M", file), run("mkfs.btrfs", "-q", file),
             run("mount", "-o", "loop", file, mount.path), run("btrfs", "quota", "enable", mount.path),
-            run("btrfs", "quota", "rescan", "-w", mount.path)
+            run("btrfs", "subvolume", "create", volume), run("btrfs", "quota", "rescan", "-w", mount.path)
         else { return nil }
     }
 
@@ -26,7 +27,9 @@ private final class QuotaDisk {
 
     /// The sync write-protects mapped pages, so that the next write to one needs space.
     func limit(_ size: String) -> Bool {
-        run("btrfs", "qgroup", "limit", size, mount.path) && run("sync", "-f", mount.path)
+        // Recent kernels charge the change to the given path's subvolume, so a full one cannot raise its own limit.
+        // The first subvolume of a file system has the ID 256.
+        run("btrfs", "qgroup", "limit", size, "0/256", mount.path) && run("sync", "-f", mount.path)
     }
 }
 
@@ -37,7 +40,7 @@ struct QuotaTests {
     @Test(arguments: TestedBackend.builtIn.filter(\.isDurable))
     func `over quota a backend reads, rejects writes, and recovers`(_ subject: TestedBackend) throws {
         let disk = try #require(try QuotaDisk())
-        let directory = try TestDirectory(in: disk.mount.path)
+        let directory = try TestDirectory(in: disk.volume)
         var backend = try subject.open(directory)
         let (old, new, large) = (try Key("old"), try Key("new"), [UInt8](repeating: 1, count: 1 << 20))
         try backend.put(old, large)

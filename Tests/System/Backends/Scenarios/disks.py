@@ -251,4 +251,5 @@ def quota(case):
     output(["btrfs", "quota", "rescan", "-w", str(disk)])
     output(["btrfs", "qgroup", "limit", "128M", volume])
     case.create(1, paths={NODE: f"{volume}/data"})
-    refill(case, lambda: output(["btrfs", "qgroup", "limit", "512M", volume]))
+    # On recent kernels, a full subvolume cannot raise its own limit. The first one has the ID 256.
+    refill(case, lambda: output(["btrfs", "qgroup", "limit", "512M", "0/256", str(disk)]))
