@@ -51,6 +51,23 @@ import Testing
         #expect(try cluster.recover(request).done)
     }
 
+    @Test(arguments: ["no member with working storage", "every node that responded is excluded", "no node responded"])
+    mutating func `a recovery without a usable node says why, and changes no replica`(reason: String) throws {
+        var request = RecoveryRequest(acceptsLoss: true)
+        switch reason {
+        case "no member with working storage": try failStorage(0, 1, 2, 3)
+        case "no node responded": try cluster.fake.stop("worker1", "worker2", "worker3", "worker4")
+        default:
+            try cluster.fake.stop("worker1", "worker2", "worker3")
+            request.excluded = ["worker4"]
+        }
+        try cluster.run(1_000)
+        let before = try #require(cluster.core.clusterMap).partitions.map(\.members)
+        let error = #expect(throws: ControllerError.self) { try cluster.recover(request) }
+        #expect(error?.message.hasPrefix("Cannot recover: " + reason) == true, "\(String(describing: error))")
+        #expect(cluster.core.clusterMap?.partitions.map(\.members) == before)
+    }
+
     @Test mutating func `a failed node that is stopped gets the steps to return`() throws {
         try failStorage(0)
         #expect(cluster.core.health().advice?.first?.when == .storageIsBroken)

@@ -181,6 +181,15 @@ private func key(_ number: Int) -> Key { Key(unchecked: Array("k\(1_000 + number
         #expect(download.step() == .lost)
     }
 
+    @Test func `finished scans make way for new ones, and running scans do not`() {
+        let running = (1...32).map { Download(script, id: $0) }
+        for download in running { #expect(download.step() == .scanning) }
+        #expect(![.scanning, .complete].contains(Download(script, id: 33).step()))
+        #expect(running[0].finish() == original)
+        #expect(Download(script, id: 33).finish() == original)
+        #expect(running[1].finish() == original)
+    }
+
     @Test func `an abandoned scan is dropped`() {
         let download = Download(script)
         download.step()

@@ -14,4 +14,31 @@ import Testing
         #expect(page.entries.map(\.key) == Array(keys.prefix(limit)))
         #expect(page.resumeAfter == (limit < 10 ? keys[limit - 1] : nil))
     }
+
+    @Test(arguments: [([], StorageError.Code.io), (["a"], .damaged), (["b"], .damaged)])
+    func `a scan that makes no progress fails instead of looping`(keys: [String], code: StorageError.Code) throws {
+        let page = ScanPage(entries: try keys.map { .init(key: try key($0), record: nil) }, isLast: false)
+        var request = ScanRequest(partition: PartitionID(0), limit: 10)
+        request.after = try key("b")
+        guard case .failure(let error) = BackendRead.page(request).run(on: StuckBackend(page: page)) else {
+            throw StorageError(.io, "the scan succeeded")
+        }
+        #expect(error.code == code)
+    }
+}
+
+/// Returns the same page for every scan.
+private final class StuckBackend: StorageBackend {
+    let page: ScanPage
+    let capabilities = FakeBackend().capabilities
+
+    init(page: ScanPage) { self.page = page }
+
+    func read(_ partition: PartitionID, _ key: Key) -> Record? { nil }
+    func scan(_ request: ScanRequest) -> ScanPage { page }
+    func apply(_ batch: [StorageOperation]) {}
+    func metadata(_ scope: MetadataScope, _ name: String) -> [UInt8]? { nil }
+    func statistics() throws(StorageError) -> BackendStatistics { throw StorageError(.unsupported, "no statistics") }
+    func close() {}
+    func destroy() {}
 }

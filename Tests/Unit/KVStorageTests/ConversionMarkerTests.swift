@@ -32,6 +32,20 @@ import Testing
         #expect(world.listing(world.new.path) == before)
     }
 
+    @Test func `a conversion leaves another node's directory alone`() throws {
+        let (world, other) = (try ConversionWorld(), try ConversionWorld())
+        let before = try [world, other].map { try $0.content($0.old.path, "old", $0.oldBackend) }
+        let conversion = StorageConversion(
+            from: world.place(world.old.path, "old", world.oldBackend),
+            to: world.place(other.old.path, "new", other.oldBackend), partitions: ConversionWorld.partitions,
+            disk: SystemDisk(), limits: FlushJob.Limits(operations: 6, bytes: 8 << 10))
+        let error = #expect(throws: StorageError.self) {
+            try conversion.run(nodeMetadataNames: { _ in [] }, report: { _ in })
+        }
+        #expect(error?.message.contains("already contains a node's data") == true, "\(String(describing: error))")
+        #expect(try [world, other].map { try $0.content($0.old.path, "old", $0.oldBackend) } == before)
+    }
+
     @Test(arguments: ["../x", ".kv-old-x/../..", "", "elsewhere", ".kv"])
     func `no files are moved if the set-aside marker is corrupt`(text: String) throws {
         let world = try ConversionWorld()

@@ -6,7 +6,7 @@ import Testing
 @testable import KVStorage
 
 @Suite(.timeLimit(.minutes(1))) struct SafetyCheckTests {
-    enum Fault: CaseIterable { case durableTooEarly, flushedTooEarly, skippedPosition, reported }
+    enum Fault: CaseIterable { case durableTooEarly, flushedTooEarly, skippedPosition, earlyVote, reported }
 
     @Test(arguments: Fault.allCases)
     func `a failed check stops the journal, and a restart recovers what was durable`(fault: Fault) throws {
@@ -21,6 +21,7 @@ import Testing
         case .durableTooEarly: storage.handle(.durable(2))
         case .flushedTooEarly: storage.handle(.flushed(2))
         case .skippedPosition: break
+        case .earlyVote: #expect(storage.mayVote(upTo: 1) && !storage.mayVote(upTo: 2))
         case .reported: storage.halt(because: "a reason")
         }
         fixture.sync()
