@@ -64,6 +64,7 @@ public struct Turn<Store: ReplicaStore> {
     public init(_ store: Store) { self.store = store }
 
     /// Sends a message without waiting for the disk.
+    @inline(__always)
     mutating func send(_ message: Message, to node: NodeID, _ header: Header) {
         require(!message.isVote, else: .voteBeforeSync)
         output.immediate.append(Outgoing(to: node, header: header, message: message))

@@ -96,6 +96,7 @@ public struct PartitionMachine: Sendable {
         turn.output.violation = violation
     }
 
+    @inline(__always)
     private mutating func apply(_ input: Input, in turn: inout Turn<some ReplicaStore>) {
         switch input {
         case .message(let from, let header, let message):

@@ -187,6 +187,7 @@ struct ReplicaState: Sendable {
     }
 
     /// Sends a message to the reachable members of `set`, except this node.
+    @inline(__always)  // The compiler then knows the kind of message, and copies and checks it more cheaply.
     func sendToOthers(
         _ message: Message, among set: Electorate.Set = .max, header: Header? = nil,
         in turn: inout Turn<some ReplicaStore>
