@@ -134,6 +134,16 @@ private func key(_ number: Int) -> Key { Key(unchecked: Array("k\(1_000 + number
         #expect(download.finish() == original.filter { $0.key != key(57) })
     }
 
+    @Test func `a scan waits for a write that arrived before its key expired`() {
+        script.ask(.put(key(57), value: Array("old 57".utf8), expiresAt: script.wallTime + 1, .none))
+        script.run(milliseconds: 2_000)
+        _ = script.ask(.put(key(57), "renewed", .present), at: NodeID(1))
+        script.wallTime += 5
+        let download = Download(script)
+        #expect(download.step() == .waiting)
+        #expect(download.finish() == original.merging([key(57): "renewed"]) { $1 })
+    }
+
     @Test func `the scan outpaces inserts`() {
         var next = 60
         let result = Download(script).finish {

@@ -38,6 +38,11 @@ extension PartitionMachine {
         guard let leadership else { return (BackupReply(.notLeader), nil) }
         guard isSynced, !isQuarantined else { return (BackupReply(.waiting), nil) }
         if request.cursor == nil, !replica.backups.contains(request) {
+            // The scan would omit a key as expired, although the key never was absent.
+            let mayRenew: Bool = leadership.waiters.mayRenewExpiredKey(at: wallTime) { key in
+                (leadership.transactions.withheldWrites[key] ?? store.record(of: key).value)?.expiresAt ?? 0
+            }
+            guard !mayRenew else { return (BackupReply(.waiting), nil) }
             let start =
                 request.prefix.isEmpty ? nil : replica.integrity.start(ofRangeWith: Key(unchecked: request.prefix))
             let cut = BackupCut(leadership, wallMilliseconds: wallTime)

@@ -51,6 +51,19 @@ struct WaitingOperations: Sendable {
         return oldest
     }
 
+    /// Whether a waiting write may still find a key that has expired by `wallMilliseconds`, because a write evaluates
+    /// expiry at its arrival time. O(keys of the waiting writes).
+    /// - Parameter expiry: returns the expiry time of a key's newest record, or 0 if it has none.
+    func mayRenewExpiredKey(at wallMilliseconds: UInt64, expiry: (Key) -> UInt64) -> Bool {
+        var mayRenew = false
+        forEachExceptPendingReads { waiting in
+            guard !mayRenew, waiting.operation.isWrite, waiting.wallMilliseconds < wallMilliseconds else { return }
+            let sinceArrival: ClosedRange<UInt64> = waiting.wallMilliseconds + 1...wallMilliseconds
+            mayRenew = waiting.operation.keys.contains { sinceArrival.contains(expiry($0)) }
+        }
+        return mayRenew
+    }
+
     private func forEachExceptPendingReads(_ body: (WaitingOperation) -> Void) {
         for queue in parked.values {
             for waiting in queue { body(waiting) }
