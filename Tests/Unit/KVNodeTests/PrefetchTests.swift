@@ -1,3 +1,4 @@
+import Glibc
 import KVMemoryBackend
 import KVProtocols
 import Synchronization
@@ -17,7 +18,9 @@ import Testing
     private let backend: any StorageBackend
     private let view: StorageView
 
-    init() throws {
+    init() throws { try self.init(driver: .caller) }
+
+    private init(driver: WorkerDriver) throws {
         backend = try MemoryBackend.factory.open(
             BackendContext(path: "", partitions: 1, options: ["allow_volatile": .boolean(true)]))
         view = StorageView(backend: backend, partitions: 1, digestSeed: 1)
@@ -26,7 +29,7 @@ import Testing
                 time.now.add(time.latency.load(ordering: .relaxed), ordering: .relaxed).newValue
             },
             wallMilliseconds: { 0 })
-        view.prefetcher.enable(driver: .caller, clock: clock) {}
+        view.prefetcher.enable(driver: driver, clock: clock) {}
         for _ in 0..<8 {
             _ = try view.read(partition, key(0))
             _ = try view.scanStep(ScanRequest(partition: partition, limit: 1))
@@ -151,6 +154,34 @@ import Testing
         finishReads()
         view.prefetcher.tick(now: 2_300)
         #expect(!prefetch(2))
+    }
+
+    @Test func aLongerLifetimeOutlastsAnEmptyCache() {
+        view.prefetcher.keepReads(forAtLeast: 7_500)
+        for _ in 0..<2 {
+            #expect(!prefetch(1))
+            finishReads()
+            let now = time.now.load(ordering: .relaxed) / 1_000_000
+            view.prefetcher.tick(now: now + 7_000)
+            #expect(prefetch(1))
+            view.prefetcher.tick(now: now + 8_000)
+            time.now.add(8_000_000_000, ordering: .relaxed)
+        }
+    }
+
+    @Test func readsRunInlineIfNoThreadCanStart() async {
+        await #expect(processExitsWith: .success) {
+            let test = try PrefetchTests(driver: .threads)
+            test.put(1, version: 1)
+            try test.flush()
+            // The limit does not apply to root.
+            var limit = rlimit(rlim_cur: 0, rlim_max: 0)
+            try #require(setrlimit(__rlimit_resource_t(__RLIMIT_NPROC.rawValue), &limit) == 0)
+            try #require(getuid() != 0 || setuid(65_534) == 0)
+            #expect(test.view.prefetcher.isSlow && test.prefetch(1) && !test.view.prefetcher.hasMisses)
+            #expect(test.view.prefetcher.poolStartError?.message.hasPrefix("cannot start a thread") == true)
+            #expect(try test.view.read(test.partition, test.key(1))?.value == [7])
+        }
     }
 
     @Test func oneVeryLongScanMovesScansOffTheEventLoop() {

@@ -5,9 +5,6 @@ import KVProtocols
 /// A prefetched record never hides a newer write: keys are fetched only while they have no unflushed write, and the
 /// next write of a key removes its entry, whether or not the read has finished.
 struct PrefetchCache {
-    /// How long a completed read is kept, in milliseconds. This is long enough that a retry by the replication protocol
-    /// still finds the result, even after the longest retry interval.
-    var lifetimeMilliseconds: UInt64 = 2_000
     static let maximumBytes = 16 << 20
     static let maximumEntries = 32_768
     /// The maximum number of flushed changes that are patched into a partition's prefetched scan pages. Sorting more
@@ -51,11 +48,11 @@ struct PrefetchCache {
         }
     }
 
-    mutating func complete(_ fetch: Fetch, with response: BackendRead.Response, now: UInt64) {
+    mutating func complete(_ fetch: Fetch, with response: BackendRead.Response, keptUntil until: UInt64) {
         while bytes > Self.maximumBytes { evictOldest() }
         fetch.finish(with: response)
         let size = response.bytes
-        completed.append((fetch, size, now + lifetimeMilliseconds))
+        completed.append((fetch, size, until))
         bytes += size
     }
 

@@ -12,6 +12,9 @@ package final class Prefetcher {
     private(set) var pool: ReaderPool?
     private var scheduler = ReadScheduler()
     private var cache: PrefetchCache
+    /// How long a completed read is kept, in milliseconds. This is long enough that a retry by the replication protocol
+    /// still finds the result, even after the longest retry interval.
+    private var lifetimeMilliseconds: UInt64 = 2_000
     private var lookupLatency = ReadLatency()
     private var scanLatency = ReadLatency()
     private var misses: [Fetch] = []
@@ -47,7 +50,7 @@ package final class Prefetcher {
 
     /// Keeps completed reads for at least this many milliseconds, within the limits of the cache.
     package func keepReads(forAtLeast milliseconds: UInt64) {
-        cache.lifetimeMilliseconds = max(cache.lifetimeMilliseconds, milliseconds)
+        lifetimeMilliseconds = max(lifetimeMilliseconds, milliseconds)
     }
 
     func stop() { pool.take()?.stop() }
@@ -176,7 +179,7 @@ package final class Prefetcher {
             case .failure: break
             }
             guard let fetch = scheduler.complete(completion.id, pool: pool, now: now), !fetch.isDone else { continue }
-            cache.complete(fetch, with: completion.response, now: now)
+            cache.complete(fetch, with: completion.response, keptUntil: now + lifetimeMilliseconds)
         }
     }
 
