@@ -113,7 +113,10 @@ final class OutcomeMonitor {
             if context.storage.isBackendBlockingWrites { return (.storage, [cluster.me]) }
             return commitDelay(in: partition) >= Self.stalledCommitMilliseconds
                 ? blameAwaitedReplicas(in: partition) : nil
-        case .rejected(.full), .rejected(.failed):
+        case .rejected(.full):
+            guard !isRemote else { return nil }
+            return (.storage, fullReplicas(of: partition))
+        case .rejected(.failed):
             return (.storage, [responder ?? cluster.me])
         default:
             break
@@ -141,6 +144,14 @@ final class OutcomeMonitor {
         return pending.operation.keys.contains { pendingWriteCounts[$0, default: 0] > ownWriteCount }
             && replicas[pending.partition]?.machine.isSynced == true
             && commitDelay(in: pending.partition) < Self.fastCommitMilliseconds
+    }
+
+    /// The replicas whose disks are full. A leader with free space also rejects a write that too few followers can
+    /// store. Without such replicas, the write was too large for this node's free space.
+    private func fullReplicas(of partition: PartitionID) -> [NodeID] {
+        guard let machine = replicas[partition]?.machine else { return [cluster.me] }
+        let full: [NodeID] = machine.fullNodes.filter(machine.state.membership.contains)
+        return full.isEmpty ? [cluster.me] : full
     }
 
     private func commitDelay(in partition: PartitionID) -> UInt64 {

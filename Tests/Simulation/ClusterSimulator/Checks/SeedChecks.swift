@@ -24,6 +24,12 @@ enum SeedChecks {
             Check("heartbeats-across-a-cut") { try run(208_922_335_000_105, .controllerLoss) },
             // With longer timeouts, prefetched tombstones expired before each attempt to purge them.
             Check("purge-with-scaled-timeouts") { try run(3, .listings) },
+            // The longer lifetime of prefetched reads was lost when the cache became empty.
+            Check("purge-after-an-empty-cache") { try run(100_622, .listings) },
+            // A backup left out a key as expired, while a conditional write from before the expiry was waiting.
+            Check("backup-during-renewal") { try run(100_201, .watches) },
+            // A leader with free space blamed its own disk for the writes that full followers could not store.
+            Check("full-followers") { for seed: UInt64 in [100_479, 100_864] { try run(seed, .partial) } },
             Check("rolling-restart", aRollingRestartDisconnectsNoSubscriber),
             Check("determinism", aSeedRepeatsInAnotherProcess),
         ]
