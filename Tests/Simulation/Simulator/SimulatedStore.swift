@@ -66,6 +66,8 @@ public struct SimulatedStore: ReplicaStore {
     private(set) var appended: UInt64 = 0
     private(set) var durable: UInt64 = 0
     private var stateAt: UInt64 = 0
+    /// The version of the last tombstone that was purged, for each key.
+    private(set) var purgedVersions: [Key: Version] = [:]
     /// The versions that the last sync purged or wiped from the disk, including those that it had just written.
     private var passed: [Key: Version] = [:]
     /// The digest after each staged change.
@@ -118,6 +120,7 @@ public struct SimulatedStore: ReplicaStore {
 
     public mutating func purge(_ key: Key, replacing: Version) {
         visible.digest.update(key, from: replacing, to: nil, seed: Self.digestSeed)
+        purgedVersions[key] = replacing
         stage(.purge(key))
     }
 

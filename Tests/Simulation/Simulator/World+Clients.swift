@@ -99,7 +99,7 @@ extension World {
                 case .corrupt, .unreadable: nil
                 }
             }
-            listings[id] = (store.state.purgeEpoch, entries)
+            listings[id] = entries
         }
         step(node, .operation(id: id, operation, wallMilliseconds: wallTime))
         if pending[id] != nil {
@@ -160,11 +160,8 @@ extension World {
     /// A listing shows the content of the leader's store when its barrier was requested. To clients, that is a read of
     /// every key.
     private func listed(_ id: UInt64, leader: NodeID, _ state: PartitionState) {
-        guard let (purgeEpoch, entries) = listings.removeValue(forKey: id) else { return }
+        guard let entries = listings.removeValue(forKey: id) else { return }
         let barrier = calls[Int(id) - 1]
-        // A key that has since been deleted may also have been purged. No member then holds it, and none has to.
-        var state = state
-        state.purgeEpoch = min(state.purgeEpoch, purgeEpoch)
         for (key, record) in entries {
             // Expired records are not checked, because a listing hides them, and their expiry may not have been
             // written.
@@ -193,6 +190,8 @@ extension World {
         _ version: Version, _ key: Key?, leader: NodeID, _ state: PartitionState, countsRegisters: Bool = false
     ) {
         guard let key else { return }
+        // While a response waited, the key may have been deleted and purged. No member then has to hold the record.
+        if let purged = node(leader).turn.store.purgedVersions[key], purged > version { return }
         func holds(_ node: NodeID) -> Bool {
             let member = self.node(node)
             if member.turn.store.disk.state.membership.epoch > state.membership.epoch || node == corruptNode

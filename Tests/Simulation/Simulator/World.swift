@@ -32,7 +32,7 @@ final class World {
     var pending: [UInt64: (node: NodeID, boot: Int)] = [:]
     /// The content of the leader's store when a barrier was requested. A listing returns it once the barrier has
     /// passed.
-    var listings: [UInt64: (purgeEpoch: UInt64, entries: [(Key, Record?)])] = [:]
+    var listings: [UInt64: [(Key, Record?)]] = [:]
     var operationsLeft: Int
     var recentVersions: [Key: [Version]] = [:]
     /// The call that wrote each put's value. Values are unique.

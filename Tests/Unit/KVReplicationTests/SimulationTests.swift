@@ -77,6 +77,11 @@ import Testing
         }
     }
 
+    @Test func aSlowReadOfASincePurgedKeyIsNotAViolation() {
+        let report = Simulation(seed: 12_346, options: Simulation.Options()).run()
+        #expect(report.violations.isEmpty, "\(report.description)")
+    }
+
     /// A member that remembers no changes for walks must not store an old record, seconds late, in place of a corrupt
     /// newer one.
     @Test func aLateRecordDoesNotReplaceACorruptNewerOne() {
