@@ -39,6 +39,8 @@ struct OutageRecovery {
             guard cluster.recover(request) != nil else {
                 return time.fail(.liveness, "the confirmed recovery was rejected")
             }
+        } else if kind == .cutOff, !plan.nodesToStop.isEmpty {
+            return time.fail(.health, "\(plan.nodesToStop) still run, but the recovery needed no confirmation")
         }
         for host in victims where plan.nodesToStop.contains(host.name) { host.drive.isAbandoned = true }
         time.count(.replacements)
