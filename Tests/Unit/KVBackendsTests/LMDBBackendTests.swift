@@ -1,13 +1,26 @@
 #if LMDB
 import Foundation
-import KVLMDBBackend
 import KVProtocols
 import KVTestSupport
 import Testing
 
+@testable import KVLMDBBackend
+
 @Suite struct LMDBBackendTests {
     private func open(_ directory: TestDirectory, mapBytes: Int64 = 1 << 30) throws(StorageError) -> LMDBBackend {
         try LMDBBackend(BackendContext(path: directory.path, partitions: 8, options: ["map_bytes": .integer(mapBytes)]))
+    }
+
+    /// The code decides whether a node waits for space, stops writing or has the replica rebuilt.
+    @Test(
+        arguments: [
+            (ENOSPC, .full, "free some space"), (EDQUOT, .full, "free some space"), (EFBIG, .full, "ulimit -f"),
+            (EROFS, .readOnly, "mount options"), (EACCES, .readOnly, "owner"), (ENOMEM, .io, "ulimit -v"),
+            (EIO, .io, "cannot write"),
+        ] as [(Int32, StorageError.Code, String)])
+    func systemErrorsKeepTheirMeaning(number: Int32, code: StorageError.Code, advice: String) {
+        let error = LMDBError(code: number).storageError("cannot write", path: "/data")
+        #expect(error.code == code && error.path == "/data" && error.message.contains(advice), "\(error)")
     }
 
     private func mapBytes(_ backend: LMDBBackend) throws -> UInt64? {
