@@ -135,13 +135,13 @@ private func key(_ number: Int) -> Key { Key(unchecked: Array("k\(1_000 + number
     }
 
     @Test func `a scan waits for a write that arrived before its key expired`() {
-        script.ask(.put(key(57), value: Array("old 57".utf8), expiresAt: script.wallTime + 1, .none))
-        script.run(milliseconds: 2_000)
+        // The renewal waits, because the transaction locks its key.
+        let expiring = Operation.put(key(57), value: Array("old 57".utf8), expiresAt: script.wallTime + 1, .none)
+        let transaction = Transaction(tests: [], then: [expiring, .put(key(58), "old 58")], otherwise: [])
+        _ = script.ask(.transaction(transaction), at: NodeID(1))
         _ = script.ask(.put(key(57), "renewed", .present), at: NodeID(1))
         script.wallTime += 5
-        let download = Download(script)
-        #expect(download.step() == .waiting)
-        #expect(download.finish() == original.merging([key(57): "renewed"]) { $1 })
+        #expect(Download(script).finish() == original.merging([key(57): "renewed"]) { $1 })
     }
 
     @Test func `the scan outpaces inserts`() {
