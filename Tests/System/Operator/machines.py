@@ -1,5 +1,6 @@
 """The machines of one scenario: their installation, their failures, and what an operator can know about them."""
 
+import glob
 import json
 import os
 import random
@@ -41,6 +42,7 @@ class Machine:
         self.has_directory = True
         self.has_data = True
         """Whether the directory certainly has replicas. A new member has none until the cluster is healthy."""
+        self._old_directories = 0
 
     @property
     def is_healthy(self) -> bool:
@@ -48,7 +50,16 @@ class Machine:
 
     @property
     def has_failed_storage(self) -> bool:
-        return self.server.runs and self.server.pid == self.failed_pid
+        """It ends when the node is stopped, or has rebuilt its directory by itself."""
+        is_rebuilt = os.path.exists(f"{self.directory}/data.mdb")
+        return self.server.runs and self.server.pid == self.failed_pid and not is_rebuilt
+
+    def note_rejoin(self) -> None:
+        """A node can move its data aside and rejoin as a new member, without the operator."""
+        count = len(glob.glob(f"{self.directory}/.kv-old-*"))
+        if count > self._old_directories:
+            self.has_data = self.is_dropped = self.is_rolled_back = False
+        self._old_directories = count
 
     def start(self, command: list[str] | None = None) -> None:
         self.server.command = command or self.usual_command

@@ -105,6 +105,8 @@ class Trial:
         time.sleep(0.4)
 
     def _look(self) -> dict | str:
+        for machine in self.machines.all.values():
+            machine.note_rejoin()
         health = self.machines.health(self.operator.endpoints)
         if isinstance(health, dict) and health.get("map_epoch") and health.get("cluster_id"):
             self._cluster_id = self._cluster_id or health["cluster_id"]
