@@ -93,8 +93,7 @@ public struct RecoveryPlan: Hashable, Sendable {
             }
             incompletePartitions.append(index)
             let hasFullReplica: Bool = zip(reporters, reportedPartitions).contains { reporter, reportedPartitions in
-                Self.hasHeldAllKeys(
-                    reportedPartitions[PartitionID(UInt16(index))], on: reporter.node.id, newestMemberships)
+                Self.hasHeldAllKeys(reportedPartitions[PartitionID(UInt16(index))], on: reporter, newestMemberships)
             }
             if !hasFullReplica { lostPartitions.append(index) }
             droppedNodes.formUnion(newestMemberships.flatMap(\.everyone).filter { !responded.contains($0) })
@@ -123,13 +122,16 @@ public struct RecoveryPlan: Hashable, Sendable {
     /// Whether the node had all keys of the partition at some time. A replica that is being copied has only some of the
     /// keys.
     private static func hasHeldAllKeys(
-        _ replica: Holdings.Partition?, on node: NodeID, _ newestMemberships: [Membership]
+        _ replica: Holdings.Partition?, on reporter: ReportingNode, _ newestMemberships: [Membership]
     )
         -> Bool
     {
+        let node: NodeID = reporter.node.id
         guard let replica, replica.isQuarantined != true, replica.hasRecords || replica.membership.contains(node) else {
             return false
         }
+        // A copy from before a move is empty, but its node may have learned of the move before it noticed the rollback.
+        if reporter.isRestored, !replica.hasRecords, replica.membership.joinEpoch(of: node) ?? 0 > 1 { return false }
         // A replica that has records is evaluated only against its own membership. For a restored directory, that is
         // the membership at the time of the copy.
         let memberships: [Membership] =

@@ -14,7 +14,7 @@ import tempfile
 import time
 import unittest
 
-from harness.http import SECURITY, request
+from harness.http import SECURITY, get_json, request
 from harness.ports import free_address, host_port
 from harness.processes import Server, end_all, output
 from harness.program import executable
@@ -210,6 +210,48 @@ class PlanTests(Case):
         self.kv(re.search("to apply this plan: kv (.*)", second)[1], "controller")
         self.await_healthy("controller")
         self.assertEqual(self.kv("list -o raw", "controller"), "kept")
+
+
+class MovedPartitionTests(Case):
+    """Partitions with one replica move after worker3's directory is copied. Then worker1 fails, and the copy starts."""
+
+    def setUp(self):
+        self.start(policy=(1, 1, 1))
+        self.partitions = {f"key-{number}": self.ask(f"/map?key=key-{number}")["partition"] for number in range(48)}
+        for key in self.partitions:
+            self.put(key, "worker1")
+
+    def ask(self, path):
+        return get_json((self.machines.all["worker2"].host, CONTROL_PORT), path)
+
+    def held_by(self, name):
+        return {number for number, one in enumerate(self.ask("/map")["partitions"]) if name in one["members"]}
+
+    def move(self, command):
+        self.kv(f"{command} worker3")
+        eventually(lambda: bool(self.held_by("worker3")) == (command == "undrain"), command)
+        self.await_healthy("worker1")
+
+    def check_recovery_after(self, command):
+        copied = self.held_by("worker3")
+        self.machines.all["worker3"].copy_directory()
+        self.move(command)
+        # The peers need this long to learn of a state that is later than the copy.
+        time.sleep(3)
+        lost = (self.held_by("worker1") | self.held_by("worker3")) - copied
+        self.machines.strike([Failure("worker1", STOP, NEVER, False), Failure("worker3", ROLLBACK, NOW, True)])
+        self.await_status("worker3", lambda health: "rolled_back" in str(health) and "kv recover" in str(health))
+        self.assertEqual(json.loads(self.kv("recover -o json", "worker3"))["lost"], sorted(lost))
+        self.recover("worker3")
+        listing = eventually(lambda: self.machines.kv(["list", "-o", "raw"], ["worker2"]).stdout, "a listing")
+        self.assertEqual(set(listing.split()), {key for key, number in self.partitions.items() if number not in lost})
+
+    def test_partitions_that_the_copy_lacks_are_reported_as_lost(self):
+        self.move("drain")
+        self.check_recovery_after("undrain")
+
+    def test_partitions_that_only_the_copy_has_are_recovered(self):
+        self.check_recovery_after("drain")
 
 
 class MistakeTests(Case):

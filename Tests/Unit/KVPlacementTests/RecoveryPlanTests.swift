@@ -114,4 +114,16 @@ import Testing
         #expect(next.members == [NodeID(1), NodeID(5)] && next.previous == [NodeID(1), NodeID(5)])
         #expect(next.joined.allSatisfy { $0.epoch == 0 })
     }
+
+    @Test(arguments: [true, false]) func anEmptyCopyIsLostIfThePartitionHasMovedToItsNode(isRestored: Bool) throws {
+        let first = Membership(initial: [NodeID(1), NodeID(2), NodeID(3)])
+        let moved = try #require(first.moving(to: [NodeID(1), NodeID(2), NodeID(4)])).finishingMove()
+        for number: UInt32 in [1, 4] {
+            var empty = witness(number, moved, isRestored: isRestored)
+            empty.holdings.partitions[0].hasRecords = false
+            let plan = try plan(map(moved), [empty]).0
+            #expect(plan.incompletePartitions == [0])
+            #expect(plan.lostPartitions == (isRestored && number == 4 ? [0] : []))
+        }
+    }
 }

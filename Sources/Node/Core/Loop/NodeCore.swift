@@ -155,6 +155,9 @@ final class NodeCore {
         lastMachineTickAt = context.now
         disk.monitor.tick()
         rollbackGuard.tick()
+        if replicas.hasDeferredMemberships, rollbackGuard.isDirectoryConfirmed, let map = cluster.map {
+            replicas.install(map)
+        }
         guard cluster.rejectionReason == nil, rollbackGuard.allowsElections else { return }
         expiry.deleteExpired()
         repairLimiter.tick(replicas, hasNoClientLoad: operations.hasNoClientLoad, now: context.now)

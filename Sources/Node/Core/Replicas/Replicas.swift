@@ -39,6 +39,8 @@ final class Replicas {
     let expiryQueue = ExpiryQueue()
     /// The keys that have expired, for the partitions' applications.
     let expirationLog: ExpirationLog = ExpirationLog()
+    /// Whether the memberships of the current map remain to be installed.
+    private(set) var hasDeferredMemberships = false
     private let context: CoreContext
     private let cluster: ClusterState
     private let peers: Peers
@@ -94,10 +96,12 @@ final class Replicas {
             _ = createReplica(partition)
         }
         for partition in context.storage.inconsistentPartitions { step(partition, .corrupt) }
-        if let map = cluster.map { install(map) }
+        if let map = cluster.map { install(map, defersMemberships: cluster.isRolledBack) }
     }
 
-    func install(_ map: ClusterMap) {
+    /// - Parameter defersMemberships: `true` if the data directory may be an old copy. Its memberships tell a recovery
+    ///   which replicas were complete, and later ones could wipe the only replica that is left.
+    func install(_ map: ClusterMap, defersMemberships: Bool = false) {
         // Quorum sizes come from the map, never from this node's configuration file. A leader that used different sizes
         // could mistake an uncommitted write for a committed one. `unsizedPolicy` applies to the memberships that have
         // no quorum sizes of their own.
@@ -106,6 +110,8 @@ final class Replicas {
         for replica in all { replica.setTransfersChangeLogs(transfersChangeLogs) }
         for replica in all { replica.setSendsApply(sendsApply) }
         firstConnectionDeadline = context.now + Self.firstConnectionTimeout(context)
+        hasDeferredMemberships = defersMemberships
+        guard !defersMemberships else { return }
         for (partition, membership) in zip(partitions, map.partitions)
         where self[partition] != nil || membership.contains(cluster.me) {
             step(partition, .membership(membership))

@@ -49,6 +49,8 @@ final class RollbackGuard {
     }
 
     private var isEnabled: Bool { cluster.level >= ClusterLevel.rollbackDetection }
+    /// Whether the controller or a peer has checked the data directory, and none has found a rollback.
+    var isDirectoryConfirmed: Bool { gate.hasConfirmation && !cluster.isRolledBack }
     var allowsElections: Bool { gate.allowsElections(now: context.now) }
     func allowsVotes(with peer: NodeID) -> Bool { gate.allowsVotes(with: peer, now: context.now) }
     var allowsSystemVotes: Bool { gate.allowsSystemVotes(among: cluster.map?.system?.everyone ?? [], now: context.now) }

@@ -42,6 +42,9 @@ struct StartGate {
     /// Records that the controller has checked and accepted the node's journal position.
     mutating func recordControllerConfirmation() { isConfirmedByController = true }
 
+    /// Whether the controller or any peer has confirmed the start, or there is no peer that could.
+    var hasConfirmation: Bool { isConfirmedByController || unconfirmedPeers.isEmpty || !confirmedPeers.isEmpty }
+
     func isConfirmed(by peer: NodeID) -> Bool { confirmedPeers.contains(peer) }
 
     /// Whether the node may start elections. `allowsVotes` is not enough, because the node can win an election without
