@@ -45,10 +45,17 @@ final class EmbeddedHost: SystemPartition, @unchecked Sendable {
 
     /// As in `EmbeddedController.heartbeat`.
     func overhear(_ heartbeat: Heartbeat) {
-        if isBusy || core?.isLeading != true || status.term == nil { try! standby.recordHeartbeat(heartbeat, status) }
+        guard isBusy || core?.isLeading != true || status.term == nil else { return }
+        do { try standby.recordHeartbeat(heartbeat, status) } catch { report(error) }
     }
 
-    func standbyState() -> StateDocument? { try! standby.core(for: status)?.snapshot() }
+    func standbyState() -> StateDocument? {
+        do { return try standby.core(for: status)?.snapshot() } catch { report(error) }
+        return nil
+    }
+
+    /// A node logs this error and continues. It is expected only after a message was tampered with.
+    private func report(_ error: StorageError) { time.fail(.health, "the standby of \(process.name) failed: \(error)") }
 
     func stop() { core = nil }
 
