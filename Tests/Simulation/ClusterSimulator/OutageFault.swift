@@ -97,7 +97,9 @@ final class OutageFault {
 
     /// The nodes do not report their hung disks yet, so only the leaders know that these replicas lack a write.
     private func requireIncompleteReplicas(where acknowledged: [Bool], under ballots: [Ballot?]) {
-        time.run(for: 3_000_000)
+        // A leader reports a lagging member after two resends, whose interval grows with `timeout_scale`.
+        let resend = cluster.hosts.compactMap { $0.process?.core.context.settings.machine.retransmitTimeout }.max() ?? 0
+        time.run(for: 2_500_000 + 2 * resend * 1_000)
         guard let state = report(), let map = cluster.controller.map else { return }
         let ids = victims.compactMap { map.node(named: $0.name)?.id }
         for row in state.partitions where acknowledged[row.partition] && row.previous == nil {
