@@ -1,8 +1,10 @@
 import KVProtocols
 import KVPeers
+import KVReplication
 import Testing
 
 @testable import KVNode
+@testable import KVStorage
 
 @Suite struct RollbackTests {
     private let first = NodeID(2)
@@ -83,5 +85,40 @@ import Testing
     @Test func newNodesAndOlderLevelsDoNotWait() {
         let gate = StartGate(peers: nil, now: 0)
         #expect(gate.allowsElections(now: 0) && gate.allowsVotes(with: first, now: 0))
+    }
+
+    private func mapAfterMove(from old: UInt32, to new: UInt32) throws -> ClusterMap {
+        let move = try #require(Membership(initial: [NodeID(old)]).moving(to: [NodeID(new)]))
+        var map = ClusterMap.of([move.finishingMove()])
+        (map.epoch, map.level) = (9, ClusterLevel.newest)
+        return map
+    }
+
+    @Test func aPeersConfirmationDoesNotLetAMapWipeAPartition() throws {
+        var saved = ClusterMap.of([Membership(initial: [NodeID(1)])])
+        saved.level = ClusterLevel.newest
+        let node = try SteppedCore(savedMap: saved)
+        #expect(node.outcome(of: .put("key", bytes: 1))?.isApplied == true)
+        _ = node.core.rollbackGuard.receive(.lastKnownMark(nil), from: first)
+        let relayed = try mapAfterMove(from: 1, to: 2)
+        try #require(node.core.cluster.adopt(relayed))
+        node.core.replicas.install(relayed)
+        node.run(for: 5_000)
+        #expect(node.storage.digest(of: SteppedCore.partition) != PartitionDigest())
+
+        node.core.rollbackGuard.recordControllerConfirmation()
+        node.run(for: 5_000)
+        #expect(node.storage.digest(of: SteppedCore.partition) == PartitionDigest())
+    }
+
+    @Test func aRestartDoesNotApplyASavedMapBeforeTheControllerHasAcceptedTheNode() throws {
+        let saved = try mapAfterMove(from: 2, to: 1)
+        let node = try SteppedCore(members: [2], savedMap: saved)
+        node.run(for: 5_000)
+        #expect(node.storage.state(of: SteppedCore.partition) == .empty)
+
+        node.core.rollbackGuard.recordControllerConfirmation()
+        node.run()
+        #expect(node.storage.state(of: SteppedCore.partition).membership == saved.partitions[0])
     }
 }

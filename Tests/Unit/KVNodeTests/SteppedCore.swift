@@ -34,7 +34,8 @@ final class SteppedCore {
 
     init(
         level: Int = ClusterLevel.newest, members: [UInt32] = [1], overlayBytes: Int = 64 << 20,
-        storedPartitions: Int = 1, wrapping wrap: (any StorageBackend) -> any StorageBackend = { $0 }
+        storedPartitions: Int = 1, savedMap: ClusterMap? = nil,
+        wrapping wrap: (any StorageBackend) -> any StorageBackend = { $0 }
     ) throws {
         place = try TestDirectory(isCreated: false)
         let clock = NodeClock(
@@ -55,7 +56,8 @@ final class SteppedCore {
                 peerAddress: "127.0.0.1:2", zone: "", backend: "file", version: "test"),
             storage: storage,
             stored: .init(
-                identity: NodeIdentity(cluster: 7, node: NodeID(1), name: "worker1", incarnation: 5, boot: 1)),
+                identity: NodeIdentity(cluster: 7, node: NodeID(1), name: "worker1", incarnation: 5, boot: 1),
+                map: savedMap),
             links: Silence(), logger: Logger(label: "core") { _ in SwiftLogNoOpLogHandler() }, clock: clock)
         let membership = Membership(initial: members.map { NodeID($0) })
         var map = ClusterMap.of([membership])

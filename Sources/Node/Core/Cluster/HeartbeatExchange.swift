@@ -164,8 +164,7 @@ struct HeartbeatExchange: Sendable {
             // Clear any rejection, because the recovery has already checked this node, and no embedded controller can
             // accept the node until the node has voted in its election.
             if map.system != nil, map.epoch == core.cluster.fence { core.cluster.setControllerRejection(reason: nil) }
-            let isRecovery: Bool = map.epoch == core.cluster.fence
-            core.replicas.install(map, defersMemberships: !isRecovery && !core.rollbackGuard.isDirectoryConfirmed)
+            core.replicas.install(map)
             core.systemReplica.install(map)
         }
         return core.cluster.identity

@@ -59,7 +59,7 @@ final class NodeCore {
             stored.systemImage, statusBoard: statusBoard ?? SystemStatusBoard(map: stored.map, clock: clock),
             context: context,
             cluster: cluster, peers: peers, requestHeartbeat: requestHeartbeat)
-        replicas = Replicas(context: context, cluster: cluster, peers: peers)
+        replicas = Replicas(context: context, cluster: cluster, peers: peers, rollbackGuard: rollbackGuard)
         inbox = PeerInbox(
             context: context, cluster: cluster, peers: peers, replicas: replicas, disk: disk,
             rollbackGuard: rollbackGuard)
@@ -155,9 +155,7 @@ final class NodeCore {
         lastMachineTickAt = context.now
         disk.monitor.tick()
         rollbackGuard.tick()
-        if replicas.hasDeferredMemberships, rollbackGuard.isDirectoryConfirmed, let map = cluster.map {
-            replicas.install(map)
-        }
+        replicas.installPendingMemberships()
         guard cluster.rejectionReason == nil, rollbackGuard.allowsElections else { return }
         expiry.deleteExpired()
         repairLimiter.tick(replicas, hasNoClientLoad: operations.hasNoClientLoad, now: context.now)

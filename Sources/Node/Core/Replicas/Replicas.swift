@@ -40,10 +40,11 @@ final class Replicas {
     /// The keys that have expired, for the partitions' applications.
     let expirationLog: ExpirationLog = ExpirationLog()
     /// Whether the memberships of the current map remain to be installed.
-    private(set) var hasDeferredMemberships = false
+    private var hasPendingMemberships = false
     private let context: CoreContext
     private let cluster: ClusterState
     private let peers: Peers
+    private let rollbackGuard: RollbackGuard
     private let scanBudget: ScanBudget
     private var observers = Observers()
     private var replicasByPartition: [LocalReplica?]
@@ -67,10 +68,11 @@ final class Replicas {
     private var fullNodes: [NodeID] = []
     private var stoppingNodes: [NodeID] = []
 
-    init(context: CoreContext, cluster: ClusterState, peers: Peers) {
+    init(context: CoreContext, cluster: ClusterState, peers: Peers, rollbackGuard: RollbackGuard) {
         self.context = context
         self.cluster = cluster
         self.peers = peers
+        self.rollbackGuard = rollbackGuard
         scanBudget = ScanBudget(clock: context.clock)
         replicasByPartition = Array(repeating: nil, count: context.settings.partitions)
         wasStepped = Array(repeating: false, count: context.settings.partitions)
@@ -96,12 +98,10 @@ final class Replicas {
             _ = createReplica(partition)
         }
         for partition in context.storage.inconsistentPartitions { step(partition, .corrupt) }
-        if let map = cluster.map { install(map, defersMemberships: cluster.isRolledBack) }
+        if let map = cluster.map { install(map) }
     }
 
-    /// - Parameter defersMemberships: `true` if the data directory may be an old copy. Its memberships tell a recovery
-    ///   which replicas were complete, and later ones could wipe the only replica that is left.
-    func install(_ map: ClusterMap, defersMemberships: Bool = false) {
+    func install(_ map: ClusterMap) {
         // Quorum sizes come from the map, never from this node's configuration file. A leader that used different sizes
         // could mistake an uncommitted write for a committed one. `unsizedPolicy` applies to the memberships that have
         // no quorum sizes of their own.
@@ -110,8 +110,18 @@ final class Replicas {
         for replica in all { replica.setTransfersChangeLogs(transfersChangeLogs) }
         for replica in all { replica.setSendsApply(sendsApply) }
         firstConnectionDeadline = context.now + Self.firstConnectionTimeout(context)
-        hasDeferredMemberships = defersMemberships
-        guard !defersMemberships else { return }
+        hasPendingMemberships = true
+        installPendingMemberships()
+    }
+
+    /// Installs the memberships of the current map, unless the data directory may be an old copy. A copy's memberships
+    /// tell a recovery which replicas were complete, and later ones could wipe the only replica that is left. Meanwhile
+    /// the replicas learn of changes from their peers, as they would if the map had not arrived.
+    func installPendingMemberships() {
+        guard hasPendingMemberships, let map = cluster.map,
+            rollbackGuard.isDirectoryConfirmed || map.epoch == cluster.fence
+        else { return }
+        hasPendingMemberships = false
         for (partition, membership) in zip(partitions, map.partitions)
         where self[partition] != nil || membership.contains(cluster.me) {
             step(partition, .membership(membership))

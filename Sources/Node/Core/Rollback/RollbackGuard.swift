@@ -17,6 +17,7 @@ final class RollbackGuard {
     private let context: CoreContext
     private let cluster: ClusterState
     private let peers: Peers
+    private let startedWithoutMap: Bool
     private var history: JournalHistory
     private var peerMarks: PeerMarks
     private var gate: StartGate
@@ -34,6 +35,7 @@ final class RollbackGuard {
         self.context = context
         self.cluster = cluster
         self.peers = peers
+        startedWithoutMap = stored.map == nil
         history = stored.journalHistory
         peerMarks = PeerMarks(stored.peerMarks)
         let others = stored.map?.nodes.map(\.id).filter { $0 != cluster.me }
@@ -49,8 +51,9 @@ final class RollbackGuard {
     }
 
     private var isEnabled: Bool { cluster.level >= ClusterLevel.rollbackDetection }
-    /// Whether the controller or a peer has checked the data directory, and none has found a rollback.
-    var isDirectoryConfirmed: Bool { gate.hasConfirmation && !cluster.isRolledBack }
+    /// Whether the data directory is new or the controller has accepted it, and no peer has found a rollback. A peer's
+    /// confirmation is not enough, because that peer may have missed everything since a copy was made.
+    var isDirectoryConfirmed: Bool { (startedWithoutMap || gate.isConfirmedByController) && !cluster.isRolledBack }
     var allowsElections: Bool { gate.allowsElections(now: context.now) }
     func allowsVotes(with peer: NodeID) -> Bool { gate.allowsVotes(with: peer, now: context.now) }
     var allowsSystemVotes: Bool { gate.allowsSystemVotes(among: cluster.map?.system?.everyone ?? [], now: context.now) }

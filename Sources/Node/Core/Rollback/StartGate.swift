@@ -19,7 +19,7 @@ struct StartGate {
     private var unconfirmedPeers: Set<NodeID>
     private var confirmedPeers: Set<NodeID> = []
     private var firstConfirmedAt: UInt64?
-    private var isConfirmedByController = false
+    private(set) var isConfirmedByController = false
 
     /// - Parameters:
     ///   - peers: the peers in the stored map; `nil` to skip the rollback check.
@@ -41,9 +41,6 @@ struct StartGate {
 
     /// Records that the controller has checked and accepted the node's journal position.
     mutating func recordControllerConfirmation() { isConfirmedByController = true }
-
-    /// Whether the controller or any peer has confirmed the start, or there is no peer that could.
-    var hasConfirmation: Bool { isConfirmedByController || unconfirmedPeers.isEmpty || !confirmedPeers.isEmpty }
 
     func isConfirmed(by peer: NodeID) -> Bool { confirmedPeers.contains(peer) }
 
