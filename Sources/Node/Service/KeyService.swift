@@ -36,6 +36,7 @@ public final class KeyService: Sendable {
     /// Limits concurrent prefix scans. Each prefix delete has hundreds of operations in flight.
     private let prefixScans = ReadQueue(concurrency: 16)
     private let readOnlyBatches: ReadOnlyBatchLimiter = ReadOnlyBatchLimiter()
+    private let sessionPacer = SessionPacer()
 
     /// - Parameter now: the time in milliseconds since 1970, for expiry.
     package init(
@@ -220,7 +221,8 @@ public final class KeyService: Sendable {
             throw .responseBudgetExhausted
         }
         return await SessionRun(
-            node: node, expiresAt: now() + UInt64(ttl * 1_000), deadline: .now + .milliseconds(timeout), lease: lease
+            node: node, expiresAt: now() + UInt64(ttl * 1_000), deadline: .now + .milliseconds(timeout), lease: lease,
+            pacer: sessionPacer
         ).run(operations)
     }
 

@@ -5,38 +5,39 @@ internal import KVProtocols
 
 /// Runs the operations of one session request concurrently, each as a read and a compare-and-swap, under one deadline.
 struct SessionRun: Sendable {
-    /// The number of operations that start at each timer tick.
-    private static let operationsPerTick: Int = 128
-    /// The interval between timer ticks. Each tick starts more operations even if none has finished, so that an
-    /// unavailable partition cannot hold up the other keys.
-    private static let tickInterval: Duration = .milliseconds(50)
-
     let node: any NodeService
     /// The expiry time for puts and renewals, in milliseconds since 1970.
     let expiresAt: UInt64
     let deadline: ContinuousClock.Instant
     let lease: MemoryLease
+    let pacer: SessionPacer
 
     private var remainingMilliseconds: Int { max(1, Int((deadline - .now) / .milliseconds(1))) }
     private var timedOutResult: SessionResult { .failed(OperationResult(outcome: .rejected(.timeout), leader: nil)) }
 
     /// Runs the operations, and returns their results in the same order. In the task group, a `nil` result is a timer
-    /// tick, which starts `operationsPerTick` operations. Any other result starts one more operation.
+    /// tick, which starts as many operations as `pacer` allows. Any other result starts one more operation.
     func run(_ operations: [SessionOperation]) async -> [SessionResult] {
         await withTaskGroup(of: (index: Int, result: SessionResult)?.self) { tasks in
             var results = [SessionResult](repeating: timedOutResult, count: operations.count)
             var unstarted: Range<Int> = operations.indices
+            var isStalled: Bool = true
             tasks.addTask { nil }
             while let finished = await tasks.next() {
-                if let finished { results[finished.index] = finished.result }
-                for _ in 0..<(finished == nil ? Self.operationsPerTick : 1) {
+                if let finished {
+                    results[finished.index] = finished.result
+                    pacer.didFinishOperation()
+                }
+                for _ in 0..<(finished == nil ? pacer.operationsPerTick(isStalled: isStalled) : 1) {
                     guard let index = unstarted.popFirst() else { break }
+                    pacer.willStartOperation()
                     tasks.addTask { (index, await run(operations[index])) }
                 }
+                isStalled = finished == nil
                 guard finished == nil, !unstarted.isEmpty else { continue }
                 tasks.addTask {
                     // Cancellation only ends the wait early.
-                    try? await Task.sleep(for: Self.tickInterval)
+                    try? await Task.sleep(for: SessionPacer.tickInterval)
                     return nil
                 }
             }

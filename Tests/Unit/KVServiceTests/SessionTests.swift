@@ -77,6 +77,36 @@ import Testing
         #expect(Set(fixture.operations).count == 1_000)
     }
 
+    /// Sends a full request `count` times concurrently to a node on which no operation finishes before its timeout.
+    private func sendStalledRequests(_ count: Int, timeout: Int) -> (Fixture, [Task<[SessionResult], any Error>]) {
+        let keys = (0..<1_000).map { try! Key("stalled/\($0)") }
+        let fixture = Fixture(.init(stalled: Set(keys)))
+        let requests = (0..<count).map { _ in
+            Task {
+                try await fixture.service.run(
+                    session: keys.map { .put($0, value: [1]) }, ttl: 10, timeout: timeout, as: .everything,
+                    lease: fixture.lease)
+            }
+        }
+        return (fixture, requests)
+    }
+
+    @Test func `several large requests leave room for other clients' operations`() async throws {
+        let (fixture, requests) = sendStalledRequests(5, timeout: 400)
+        for request in requests { #expect(try await request.value.count == 1_000) }
+        // The default of `max_inflight`. A slow machine starts fewer operations, never more.
+        #expect(fixture.operations.count < 4_096)
+    }
+
+    @Test(arguments: [1, 4]) func `operations that hang do not hold up the others`(requests: Int) async throws {
+        let (fixture, _) = sendStalledRequests(requests, timeout: 60_000)
+        let giveUp = ContinuousClock.now + .seconds(50)
+        while fixture.operations.count < requests * 1_000, ContinuousClock.now < giveUp {
+            try await Task.sleep(for: .milliseconds(20))
+        }
+        #expect(fixture.operations.count == requests * 1_000)
+    }
+
     @Test(arguments: Entry.allCases) func `older leaders are never asked to keep an expiry`(entry: Entry) async {
         let put = Operation.put(key, value: [], expiresAt: Operation.keptExpiry, .none)
         await expectError(.upgradeUnfinished) { try await Fixture(.init(level: 9)).run(put, via: entry) }
