@@ -17,8 +17,15 @@ extension NodeStorage {
         exceedsOverlayLimit(settings.overlayLimitBytes)
     }
 
-    /// Whether records from peers should wait, too. Like `isOverOverlayLimit`, but at twice the limit.
-    public var isFarOverOverlayLimit: Bool { exceedsOverlayLimit(2 * settings.overlayLimitBytes) }
+    /// Whether all records from peers should wait, too. Like `isOverOverlayLimit`, but at twice the limit.
+    public var isFarOverOverlayLimit: Bool { isOverlayFull(for: 0) }
+
+    /// Whether a write of this size should wait, even if it comes from a peer; see `SpacePolicy.writeBuffer`.
+    private func isOverlayFull(for bytes: Int) -> Bool {
+        let reserve: Int = settings.overlayLimitBytes / 4
+        let share: Int = SpacePolicy.share(ofSmallWriteReserve: reserve, forWriteOf: bytes)
+        return exceedsOverlayLimit(2 * settings.overlayLimitBytes - reserve + share)
+    }
 
     /// Whether the backend currently accepts no writes and the overlay is full. Leadership should then move to other
     /// nodes.
@@ -58,7 +65,7 @@ extension NodeStorage {
     package func spacePolicy(for bytes: Int) -> SpacePolicy {
         SpacePolicy(
             disk: diskCondition,
-            writeBuffer: !isOverOverlayLimit ? .belowLimit : isFarOverOverlayLimit ? .overTwiceLimit : .overLimit,
+            writeBuffer: !isOverOverlayLimit ? .belowLimit : isOverlayFull(for: bytes) ? .overTwiceLimit : .overLimit,
             flushBacklog: !isOverUnflushedLimit ? .belowLimit : isFarOverUnflushedLimit ? .overTwiceLimit : .overLimit,
             isFlushBlocked: degradationReasons.isBackendBlocked, acceptsDeletesOnly: acceptsDeletesOnly,
             space: bytes > reserveUnitBytes / 2 ? freeSpace : nil)

@@ -94,12 +94,34 @@ import Testing
         }
     }
 
-    @Test func `large writes leave some of a partition's allowance to small ones`() {
-        var allowance = WriteAllowance(bufferLimit: 128 << 10, partitions: 1)
-        let admitted = [64, 5, 4, 4, 4, 4, 1].map { kibibytes in
-            allowance.take(.put("a", bytes: (kibibytes << 10) - 512), in: PartitionID(0))
+    @Test(arguments: [8, 64], [1_000, 3_000, 4_000, 7_000, 64 << 10])
+    func `large writes leave some of a partition's allowance to small ones`(partitions: Int, largeBytes: Int) {
+        var allowance = WriteAllowance(bufferLimit: 64 << 20, partitions: partitions)
+        func countAdmitted(bytes: Int) -> Int {
+            let put = Operation.put("a", bytes: bytes)
+            return (0..<10_000).count { _ in allowance.take(put, in: PartitionID(0)) }
         }
-        #expect(admitted == [true, false, true, true, true, true, false])
+        let (large, small) = (countAdmitted(bytes: largeBytes), countAdmitted(bytes: 10))
+        let share = (32 << 20) / partitions
+        #expect(large >= share / (largeBytes + 512))
+        #expect(small * partitions >= 1_000)
+        #expect(large * (largeBytes + 512) + small * (10 + 512) <= share + share / 4)
+    }
+
+    @Test(arguments: [1_000, 3_000, 64 << 10])
+    func `a follower that falls behind keeps space for the small writes that it leads`(floodBytes: Int) throws {
+        let node = try SteppedCore(overlayBytes: 4 << 20)
+        var count = 0
+        while case .accept(let key, let record) = try accept("flood/\(count)", bytes: floodBytes),
+            !node.core.disk.isTooFull(for: .accept(key, record))
+        {
+            node.storage.put(SteppedCore.partition, key, record, replacing: nil)
+            count += 1
+        }
+        #expect(7 << 20..<8 << 20 ~= node.storage.overlayBytes)
+        #expect(node.outcome(of: .put("large", bytes: floodBytes)) == .rejected(.overloaded))
+        #expect(try !node.core.disk.isTooFull(for: accept("small", bytes: 10)))
+        for number in 0..<100 { #expect(node.outcome(of: .put("small/\(number)", bytes: 10))?.isApplied == true) }
     }
 
     @Test func `on a full disk, deletes are accepted despite a full write buffer`() throws {
@@ -107,7 +129,7 @@ import Testing
         let delete = Operation.delete(try Key("b"), .none)
         #expect(node.outcome(of: .put("a", bytes: 110 << 10))?.isApplied == true)
         #expect(node.outcome(of: .put("d", bytes: (50 << 10) - 512))?.isApplied == true)
-        for _ in 0..<5 { #expect(node.outcome(of: .put("e", bytes: 2 << 10))?.isApplied == true) }
+        for _ in 0..<23 { #expect(node.outcome(of: .put("e", bytes: 1))?.isApplied == true) }
         #expect(node.outcome(of: delete) == .rejected(.overloaded))
         node.core.turn([.storage(Self.full)])
         #expect(!node.makeHost().isFlushingBacklog)

@@ -1,25 +1,25 @@
 import KVProtocols
 import KVReplication
+import KVStorage
 
 /// A per-partition budget of bytes that may still be written while the write buffer is at its limit. A client that
 /// fills the buffer uses up only the allowance of the partitions that it writes to, so writes to other partitions
-/// continue. Small writes get a 25% larger allowance, so they also continue in a partition that they share with large
-/// writes.
+/// continue. The smaller a write is, the larger is its allowance, by up to 25%. Small writes thus also continue in a
+/// partition whose allowance larger ones have used up.
 struct WriteAllowance {
     /// The approximate memory use of a record with a long key, excluding its value.
     private static let recordOverheadBytes: Int = 512
-    private static let smallWriteBytes: Int = 4 << 10
 
     private let bytesPerPartition: Int
     private var usedBytes: [PartitionID: Int] = [:]
 
     /// Divides half of `bufferLimit` among the partitions. With the extra 25% for small writes, the allowances total
-    /// 5/8 of the limit, so the buffer stays below the size at which followers drop records.
+    /// at most 5/8 of the limit, so the buffer stays below the size at which followers drop records.
     init(bufferLimit: Int, partitions: Int) { bytesPerPartition = bufferLimit / 2 / max(partitions, 1) }
 
     func fits(_ operation: Operation, in partition: PartitionID) -> Bool {
         let bytes = Self.bytes(of: operation)
-        let extra: Int = bytes <= Self.smallWriteBytes ? bytesPerPartition / 4 : 0
+        let extra: Int = SpacePolicy.share(ofSmallWriteReserve: bytesPerPartition / 4, forWriteOf: bytes)
         return usedBytes[partition, default: 0] + bytes <= bytesPerPartition + extra
     }
 

@@ -56,7 +56,9 @@ package struct SpacePolicy: Hashable, Sendable {
     }
 
     package var disk = Disk.writable
-    /// The size of the write buffer, compared with the `overlay_bytes` setting.
+    /// The size of the write buffer, compared with the `overlay_bytes` setting. A large write reaches `overTwiceLimit`
+    /// up to a quarter of the limit earlier. A node that falls behind another leader's bulk load thus keeps space for
+    /// small writes in the partitions that it leads.
     package var writeBuffer = Level.belowLimit
     /// The amount of unflushed writes, compared with the share of the free space and inodes that they may use.
     package var flushBacklog = Level.belowLimit
@@ -68,6 +70,13 @@ package struct SpacePolicy: Hashable, Sendable {
     /// The disk's free space; `nil` if the disk does not report its size, or if the write is too small for the free
     /// space to matter.
     package var space: FreeSpace?
+
+    /// The bytes of a reserve that a write may use: nearly all for a tiny write, and none from 8 KiB on. With a single
+    /// threshold, a flood of writes just below it would use up the reserve.
+    package static func share(ofSmallWriteReserve reserve: Int, forWriteOf bytes: Int) -> Int {
+        let largeWriteBytes: Int = 8 << 10
+        return reserve * max(0, largeWriteBytes - bytes) / largeWriteBytes
+    }
 
     /// Whether a leader may propose the write.
     package func decideAsLeader(write: Write) -> Decision {
