@@ -8,7 +8,6 @@ import pty
 import random
 import re
 import shlex
-import shutil
 import socket
 import subprocess
 import threading
@@ -16,6 +15,7 @@ import time
 
 from fixture import BackupCase, entries, fill, put
 from harness.cluster import Cluster
+from harness.disks import fill_disk
 from harness.http import request
 from harness.interceptor import Interceptor
 from harness.ports import free_address, host_port
@@ -226,11 +226,16 @@ class UndoTests(UndoCase):
             headers = {"Content-Type": "application/octet-stream"}
             return request(self.store.http["worker1"], "PUT", f"/kv/{key}", headers, b"x" * size)[0]
 
-        for key in ("a", "b/1", "b/2", *(f"c/{number}" for number in range(129))):
+        def is_flushed():
+            # The last heartbeat may be older than the writes.
+            node = self.store.ask("/nodes/worker1")
+            return (node["keys"], node["unflushed"]) == (len(keys), 0)
+
+        keys = ("a", "b/1", "b/2", *(f"c/{number}" for number in range(129)))
+        for key in keys:
             eventually(lambda key=key: status_of_put(key, 1 << 20) == 200, "a write")
-        with open(disk / "filler", "wb") as filler:
-            eventually(lambda: not self.store.ask("/nodes/worker1")["unflushed"], "a flush")
-            os.posix_fallocate(filler.fileno(), 0, shutil.disk_usage(disk).free - (30 << 20))
+        eventually(is_flushed, "a flush")
+        fill_disk(disk, leave=30 << 20)
         eventually(lambda: status_of_put("a", 1) == 507, "a full disk")
         for line, printed, note in (
             ("a", "", "1 key;"),

@@ -14,6 +14,7 @@ import tempfile
 import time
 import unittest
 
+from harness.disks import fill_disk
 from harness.http import SECURITY, get_json, request
 from harness.ports import free_address, host_port
 from harness.processes import Server, end_all, output
@@ -464,8 +465,7 @@ class RestoreTests(Case):
         for _ in range(2):
             eventually(lambda: self.status_of_put("key", 900_000) == 200, "free space")
             self.await_healthy("worker1")
-            with open(disk / "filler", "wb") as filler:
-                os.posix_fallocate(filler.fileno(), 0, shutil.disk_usage(disk).free - (30 << 20))
+            fill_disk(disk, leave=30 << 20)
             self.await_status("worker1", lambda health: "writes resume at" in str(health["reasons"]))
             pauses = [self.status_of_put("%7Bdb%7D!root", 20) for _ in range(257)]
             self.assertEqual(self.status_of_put("key", 1), 507)

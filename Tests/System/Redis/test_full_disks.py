@@ -4,11 +4,11 @@ import itertools
 import json
 import os
 import pathlib
-import shutil
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 from harness import configuration
+from harness.disks import fill_disk
 from harness.processes import output
 from harness.waiting import eventually
 from support import Case, new_cluster
@@ -80,8 +80,7 @@ class LargeWriteTests(Case):
         self.assertEqual(self.redis.call("DEL", "kept"), 1)
         # Only the last megabytes need to be data.
         for disk in self.disks.values():
-            with open(disk / "filler", "wb") as filler:
-                os.posix_fallocate(filler.fileno(), 0, shutil.disk_usage(disk).free - 100 * MIB)
+            fill_disk(disk, leave=100 * MIB)
 
         def is_full():
             return all("OOM" in str(self.redis.call("RPUSH", "junk", b"j" * size)) for size in (500_000, 1))
