@@ -7,7 +7,7 @@ public import KVProtocols
 /// never ahead. The highest offset of the last few seconds is used, because it comes from the heartbeat with the least
 /// delay.
 public struct ClockOffsets: Sendable {
-    /// The length of a measurement window. An offset is used for at least one window, and at most two.
+    /// The length of a measurement window. While heartbeats arrive, an offset is used for one to two windows.
     private static let windowMilliseconds = 2_000
 
     private struct Entry {
@@ -38,7 +38,10 @@ public struct ClockOffsets: Sendable {
     ///   - now: the time of a monotonic clock, in milliseconds.
     public mutating func record(_ node: NodeID, offset: Int, now: Int) {
         guard var entry = entries[node], now - entry.windowStartedAt < 2 * Self.windowMilliseconds else {
-            entries[node] = Entry(highestOffset: offset, windowStartedAt: now)
+            // The first heartbeat after a silence may be as old as the silence, so the earlier offset is kept as a
+            // lower bound. A clock that was ahead may have been corrected meanwhile.
+            let lowerBound: Int? = entries[node].map { min($0.highestOffset, 0) }
+            entries[node] = Entry(highestOffset: offset, previousHighestOffset: lowerBound, windowStartedAt: now)
             return
         }
         if now - entry.windowStartedAt >= Self.windowMilliseconds {

@@ -63,4 +63,33 @@ import Testing
         try await cluster.beat(1)
         #expect(await cluster.controller.health().reasons.isEmpty)
     }
+
+    /// The first heartbeat after a silence may have been sent before it, by a process that has crashed since.
+    /// - Parameters:
+    ///   - before: how far worker2's clock is ahead before the silence, in milliseconds.
+    ///   - after: how far it appears to be ahead in the next heartbeat.
+    @Test(arguments: [(0, -9_000, false), (hour, 0, false), (-hour, 0, false), (0, hour, true), (-hour, -hour, true)])
+    func oneLateHeartbeatAfterASilenceIsNotClockSkew(before: Int, after: Int, isReported: Bool) async throws {
+        var cluster = try await silenceWorker2(clockAhead: before)
+        setClocks(&cluster, [0, after, 0])
+        try await cluster.beat(1)
+        #expect(await cluster.controller.health().reasons.contains { $0.contains("The clock of") } == isReported)
+    }
+
+    @Test func aClockThatFallsBehindDuringASilenceIsReported() async throws {
+        var cluster = try await silenceWorker2(clockAhead: 0)
+        setClocks(&cluster, [0, -Self.hour, 0])
+        cluster.nodes[1].isUp = true
+        try await cluster.run(3_000)
+        #expect(await cluster.controller.health().reasons.contains { $0.contains("worker2 is 3600 s behind") })
+    }
+
+    private func silenceWorker2(clockAhead: Int) async throws -> FakeCluster {
+        var cluster = try await started(3)
+        setClocks(&cluster, [0, clockAhead, 0])
+        try await cluster.run(5_000)
+        cluster.nodes[1].isUp = false
+        try await cluster.run(9_000)
+        return cluster
+    }
 }
