@@ -90,8 +90,13 @@ def greeting(cluster, sender, receiver):
 
 
 def stored_node(directory, name):
-    """A node's latest entry in the maps in a data directory. No route reveals its incarnation."""
+    """A node's latest intact entry in the maps in a data directory, or None. No route reveals its incarnation."""
     content = b"".join(path.read_bytes() for path in pathlib.Path(directory).glob("*.mdb"))
     fields = rb"(?:[^{}]|\{[^{}]*\})*"
     entries = re.findall(rb'\{"address":[^{}]*"draining"%s"name":"%s"[^{}]*\}' % (fields, name.encode()), content)
-    return max((json.loads(entry) for entry in entries), key=lambda node: node["boot"], default=None)
+    nodes = []
+    for entry in entries:
+        # LMDB reuses pages, also while the file is read, so a match can be a fragment of an earlier map.
+        with contextlib.suppress(ValueError):
+            nodes.append(json.loads(entry))
+    return max(nodes, key=lambda node: node["boot"], default=None)

@@ -17,6 +17,7 @@ from harness.embedded import EmbeddedCluster
 from harness.http import request
 from harness.joining import join
 from harness.ports import host_port
+from harness.waiting import eventually
 from impostor import SECRET, Impostor, greeting, stored_node
 
 # A used invitation contains the key of the node that joined with it.
@@ -93,8 +94,10 @@ class Credentials(Case):
         self.trap = self.enterContext(socket.create_server(("127.0.0.1", 0)))
         self.id = int(cluster.ask("/health")["cluster_id"])
         self.revoked = [token["id"] for token in cluster.ask("/tokens")["tokens"]]
-        self.until(lambda: stored_node(cluster.data("worker1"), "extra"), "the stored map")
-        self.stored = {name: stored_node(cluster.data("worker1"), name) for name in cluster.nodes}
+        self.stored = {
+            name: eventually(lambda name=name: stored_node(cluster.data("worker1"), name), f"{name} in the stored map")
+            for name in cluster.nodes
+        }
         cluster.await_settled()
         return cluster
 
