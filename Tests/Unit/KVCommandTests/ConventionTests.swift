@@ -101,7 +101,7 @@ import Testing
         let version = try #require(try parse("--version") as? kv.Version)
         #expect(
             version.text(commit: "0123456789abcdef", isOptimized: true)
-                == "0.6.0 (commit 0123456789ab, cluster level \(ClusterLevel.newest))")
+                == "0.7.0 (commit 0123456789ab, cluster level \(ClusterLevel.newest))")
         #expect(version.text(commit: "").contains("commit unknown"))
         #expect(version.text(commit: "", isOptimized: false).hasSuffix(", unoptimized)"))
         let error = try #require(throws: (any Error).self) { try parse("put k v --version 1.2.3") }

@@ -169,7 +169,7 @@ import Testing
     @Test func `health, readiness and version report the node's state`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             #expect(try await http("GET", "/health").body.contains(#""verdict":"ok""#))
-            #expect(try await http("GET", "/version").body == #"{"protocol":1,"version":"0.6.0"}"# + "\n")
+            #expect(try await http("GET", "/version").body == #"{"protocol":1,"version":"0.7.0"}"# + "\n")
             #expect(try await http("GET", "/readyz").status == 200)
             node.script.withLock {
                 $0.isReady = false

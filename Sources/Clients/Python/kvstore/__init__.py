@@ -36,7 +36,7 @@ from ._validation import version_key
 from ._view import AsyncView, View
 from ._watch import Watch
 
-__version__ = "0.6.0"
+__version__ = "0.7.0"
 
 __all__ = [
     "AsyncClient",
