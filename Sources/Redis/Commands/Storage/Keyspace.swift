@@ -34,6 +34,10 @@ package final class Keyspace {
     package private(set) var earliestTaskDueAt: UInt64?
     /// The collections that were written and the streams that were removed, for which clients may be waiting.
     package private(set) var changedCollections: [(database: Int, key: Bytes, type: ValueType)] = []
+    package var absentKeyWatches: AbsentKeyWatches?
+    /// The keys of `absentKeyWatches` that were written. They stay in that table until the group commit has an outcome,
+    /// because an EXEC that creates its own watched key may have to run again.
+    package private(set) var createdWatchedKeys: Set<AbsentKeyWatches.Target> = []
     /// The value of the root record before this group commit, once `loadRoot` has read it.
     package private(set) var initialRoot: Bytes?
     /// Whether any client may be subscribed. If not, keyspace events are not collected.
@@ -97,6 +101,8 @@ package final class Keyspace {
         if !isKept { try scheduleReclaim(entry, at: recordKey) }
         if old?.type == .stream { try recordChange(of: key, in: database, type: .stream) }
         if isKept, entry.type != .string { try recordChange(of: key, in: database, type: entry.type) }
+        let target = AbsentKeyWatches.Target(key, in: database)
+        if isKept, absentKeyWatches?.version(of: target) != nil { createdWatchedKeys.insert(target) }
         try records.put(recordKey, isKept ? entry.encoded(fullKey: isTruncated ? key : nil) : nil)
     }
 

@@ -1,11 +1,12 @@
 import KVProtocols
 import KVRedisCommands
 
-/// The executor's in-memory state that outlives a group commit. None of it affects safety, so a group commit changes it
-/// before the transaction is known to have succeeded, and a new leader starts with an empty state.
+/// The executor's in-memory state that outlives a group commit. Losing it is safe, so a group commit changes it before
+/// the transaction is known to have succeeded, and a new leader starts with an empty state.
 final class Environment: CommandEnvironment {
     let cursors: CursorTable
     let listeners: Listeners
+    let absentKeyWatches: AbsentKeyWatches
     var waitList = WaitList()
     /// Whether the running command must leave a key's elements to the clients that are already blocked on that key.
     var yieldsToWaiters = true
@@ -16,6 +17,7 @@ final class Environment: CommandEnvironment {
         var random = SplitMix64(seed: seed)
         cursors = CursorTable(seed: random.next())
         listeners = Listeners(seed: random.next(), now: now)
+        absentKeyWatches = AbsentKeyWatches(seed: random.next())
         self.makeScriptEngine = makeScriptEngine
     }
 

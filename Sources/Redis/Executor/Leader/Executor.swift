@@ -184,6 +184,7 @@ final class Executor {
 
     private func recordRestore(root: Bytes?) {
         notifier.root = root
+        environment.absentKeyWatches.forgetAll()
         restartMaintenanceAndWakeAll()
     }
 
@@ -267,6 +268,7 @@ final class Executor {
             }
         }
         if case .transacted(true, _) = outcome {
+            environment.absentKeyWatches.forget(group.keyspace.createdWatchedKeys)
             // The replies to reads are sent only now that the group commit's writes are durable. The reads still count
             // as having happened before those writes.
             for (pending, reply) in zip(startedBatches, group.replies) { pending.reply(reply) }
@@ -295,6 +297,7 @@ final class Executor {
         }
         if case .unknown = outcome {
             replica.recordUnknownOutcome()
+            environment.absentKeyWatches.forget(group.keyspace.createdWatchedKeys)
             if isWrite { notifier.recordUnknownOutcome() }
             // Wake the waiters now. If the transaction takes effect, its resent batches get their responses from their
             // deduplication records without running again, which wakes no waiter.

@@ -45,6 +45,7 @@ final class GroupCommit {
         runner = RequestRunner(keyspace: keyspace, environment: environment, now: now)
         keyspace.isFullDiskMode = batches.contains(where: \.isForFullDisk)
         keyspace.hasSubscribers = environment.listeners.expectsEvents
+        keyspace.absentKeyWatches = environment.absentKeyWatches
         runner.allowsRemovals = !batches.contains(where: \.allowsOnlyPlainDeletes)
     }
 

@@ -117,7 +117,10 @@ struct RequestRunner {
             return try runTransaction(steps, watches, context)
         case .watch(let keys):
             return .versions(
-                try keys.map { try keyspace.records.version(of: keyspace.storedKey($0, in: request.database)) })
+                try keys.map { key in
+                    try keyspace.records.version(of: keyspace.storedKey(key, in: request.database))
+                        ?? environment.absentKeyWatches.watch(AbsentKeyWatches.Target(key, in: request.database))
+                })
         case .subscribe(let changes):
             environment.listeners.subscribe(listenerID, changes, at: (batch.number, requestIndex), now: now)
             keyspace.hasSubscribers = environment.listeners.expectsEvents
@@ -129,12 +132,7 @@ struct RequestRunner {
         -> Response
     {
         let (database, protocolVersion) = (context.database, context.version)
-        for watch in watches {
-            let key = try keyspace.storedKey(watch.key, in: watch.database)
-            guard try keyspace.records.version(of: key) == watch.version, !keyspace.records.isWritten(key) else {
-                return .reply(Reply.nullArray.encoded(as: protocolVersion))
-            }
-        }
+        guard try watches.allSatisfy(isUnchanged) else { return .reply(Reply.nullArray.encoded(as: protocolVersion)) }
         context.isOutsideTransactionOrScript = false
         var output = Bytes()
         output.appendHeader("*", Int64(steps.count))
@@ -150,6 +148,15 @@ struct RequestRunner {
             }
         }
         return context.database == database ? .reply(output) : .selected(output, database: context.database)
+    }
+
+    private func isUnchanged(_ watch: Request.Watch) throws -> Bool {
+        let key: Key = try keyspace.storedKey(watch.key, in: watch.database)
+        let target = AbsentKeyWatches.Target(watch.key, in: watch.database)
+        guard let version = try keyspace.records.version(of: key) ?? environment.absentKeyWatches.version(of: target)
+        else { return false }
+        return version == watch.version && !keyspace.records.isWritten(key)
+            && !keyspace.createdWatchedKeys.contains(target)
     }
 
     /// Loads the first key of each MULTI step in one batch. On the worker thread, each separate read is a round trip to

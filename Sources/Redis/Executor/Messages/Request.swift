@@ -34,7 +34,7 @@ package struct Request: Sendable {
     package struct Watch: Hashable, Sendable {
         package let database: Int
         package let key: Bytes
-        /// The key's version at the WATCH; `nil` if the key was absent.
+        /// The version that the leader returned for the WATCH.
         package let version: Version?
 
         package init(database: Int, key: Bytes, version: Version?) {
@@ -149,7 +149,8 @@ package enum Response: Hashable, Sendable {
     case reply(Bytes)
     /// The reply to a transaction in which SELECT has switched to another numbered database.
     case selected(Bytes, database: Int)
-    /// The response to `Request.Body.watch`: the version of each key, or `nil` if the key is absent.
+    /// The response to `Request.Body.watch`: the version of each key. For an absent key it comes from
+    /// `AbsentKeyWatches`, or is `nil` from a leader of release 0.6.0.
     case versions([Version?])
     /// Part of the reply to an incremental command, which runs in several group commits. If `elements` is `nil`, the
     /// reply is an integer and `count` is added to it. Otherwise, `elements` holds `count` encoded elements of an
