@@ -9,8 +9,7 @@ import Synchronization
 /// old or its new record. Keys (not values) are kept sorted in memory, for scans.
 ///
 /// When a record is replaced, its old file is kept as a spare, which a later batch reuses for another record
-/// (`SpareFiles`). Another program that keeps such a file open may therefore see a different record in it. A file with
-/// a second hard link is never overwritten.
+/// (`SpareFiles`). A file that another program has open, or that has a second hard link, is never overwritten.
 ///
 /// A file without a header is never deleted or overwritten. If a key needs its name, it moves to `.kv-foreign`.
 ///

@@ -62,13 +62,16 @@ final class OpenDirectory: Sendable {
         return OpenFile(descriptor: file, directoryPath: path)
     }
 
-    /// Opens a file to overwrite it. If the file is missing or has a second hard link, creates a new file instead.
+    /// Opens a file to overwrite it. If the file is missing, has a second hard link or may be open elsewhere, creates
+    /// a new file instead.
     /// - Parameter length: set to the file's length.
     func openForReuse(_ name: UnsafePointer<CChar>, length: inout Int) throws(StorageError) -> OpenFile {
         let file = openat(descriptor, name, O_RDWR | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
         if file >= 0 {
             var status = stat()
-            if fstat(file, &status) == 0, status.st_mode & S_IFMT == S_IFREG, status.st_nlink == 1 {
+            if fstat(file, &status) == 0, status.st_mode & S_IFMT == S_IFREG, status.st_nlink == 1,
+                Self.isOnlyDescriptor(file)
+            {
                 length = Int(status.st_size)
                 return OpenFile(descriptor: file, directoryPath: path)
             }
@@ -77,6 +80,13 @@ final class OpenDirectory: Sendable {
         length = 0
         try remove(name)
         return try createFile(name)
+    }
+
+    /// Whether the file is known to be open nowhere else, which is the condition for a write lease.
+    private static func isOnlyDescriptor(_ file: Int32) -> Bool {
+        // A process that opens the file during the lease causes a signal, and the default, SIGIO, would be fatal.
+        fcntl(file, Int32(KV_F_SETSIG), SIGURG) == 0 && fcntl(file, Int32(KV_F_SETLEASE), F_WRLCK) == 0
+            && fcntl(file, Int32(KV_F_SETLEASE), F_UNLCK) == 0
     }
 
     /// Whether the file can be reused for another record: it has no second hard link, still has its original owner and

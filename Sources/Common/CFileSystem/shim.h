@@ -15,6 +15,7 @@ enum { KV_O_NOATIME = 01000000 };
 // From fcntl.h, likewise.
 extern int fallocate(int descriptor, int mode, off_t offset, off_t length);
 enum { KV_FALLOC_HOLE = 1 | 2 }; // Keeps the length.
+enum { KV_F_SETSIG = 10, KV_F_SETLEASE = 1024 };
 // From unistd.h, likewise.
 extern int syncfs(int descriptor);
 // From stdio.h, likewise.

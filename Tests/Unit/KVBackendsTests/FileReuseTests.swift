@@ -74,6 +74,15 @@ import Testing
         #expect(try content("b") == "fourth")
     }
 
+    @Test func `a reader that keeps a file open gets the value that it opened`() throws {
+        try backend.put(Key("a"), Array("first".utf8), 1)
+        let reader = try #require(FileHandle(forReadingAtPath: "\(directory.path)/a"))
+        try backend.put(Key("a"), Array("second".utf8), 2)
+        try backend.put(Key("b"), Array("another key".utf8), 3)
+        #expect(try reader.readToEnd() == Data("first".utf8))
+        #expect(try content("b") == "another key")
+    }
+
     @Test func `externally modified files, large files and files of hashed keys are not reused`() throws {
         try backend.put(Key("a"), [1], 1)
         try FileManager.default.setAttributes([.posixPermissions: 0o644], ofItemAtPath: "\(directory.path)/a")
