@@ -32,6 +32,9 @@ JOBS ?= 2
 ROUNDS ?= 60
 INJECTIONS ?= 200
 
+# The release to upgrade from. Its binary is built once and kept.
+RELEASED_KV := .build/releases/$(shell sed -n 's/^RELEASE = "\(.*\)"/\1/p' Tests/System/harness/program.py)/kv
+
 # The example engines. A compiler comes with Swift where the system has none.
 ifeq ($(origin CC),default)
 CC := $(shell command -v cc || command -v clang || echo cc)
@@ -255,7 +258,7 @@ app-faults: fault-dependencies ## Check backups and locks under faults [SEED=1]
 	Tests/System/Nemesis/locks $(if $(SEED),--seed $(SEED))
 
 .PHONY: session-faults
-session-faults: fault-dependencies .build/releases/1d1fc10/kv ## Check sessions and views under faults and an upgrade [SEED=1]
+session-faults: fault-dependencies $(RELEASED_KV) ## Check sessions and views under faults and an upgrade [SEED=1]
 	Tests/System/Nemesis/sessions $(if $(SEED),--seed $(SEED))
 
 .PHONY: postgresql-test
@@ -281,7 +284,7 @@ limits: dependencies ## Send every command and route its largest requests, on ea
 	Tests/System/Limits/run --backend all
 
 .PHONY: kubernetes-test
-kubernetes-test: $(if $(KV_EXECUTABLE),,build) .build/releases/06ab406/kv ## Install, scale and upgrade the Helm chart under load; needs root
+kubernetes-test: $(if $(KV_EXECUTABLE),,build) $(RELEASED_KV) ## Install, scale and upgrade the Helm chart under load; needs root
 	@.ci/install-dependencies links certificates helm kubernetes
 	KV_EXECUTABLE='$(or $(KV_EXECUTABLE),.build/release/kv)' Tests/System/Kubernetes/lifecycle
 
@@ -297,12 +300,6 @@ corruption: fault-dependencies ## Corrupt a running node's files under load, on 
 availability: fault-dependencies ## Measure failover time and compare it with etcd's
 	Tests/System/Nemesis/availability
 
-# The releases to upgrade from, newest first. Each binary is built once and kept, unless RELEASED_KV names an existing one.
-# For one release: make upgrade-test RELEASED=f6fa3a7
-RELEASED := ab016f5 1d1fc10 06ab406 64eeeae 7e3bfc3 f6fa3a7
-RELEASED_KV ?= $(RELEASED:%=.build/releases/%/kv)
-
-# All releases share one build directory, so that their dependencies are compiled once.
 .build/releases/%/kv:
 	git cat-file -e '$*^{commit}' || git fetch --unshallow
 	rm -rf .build/releases/source
@@ -314,15 +311,14 @@ RELEASED_KV ?= $(RELEASED:%=.build/releases/%/kv)
 	cp .build/releases/build/release/kv $@
 
 .PHONY: upgrade-test
-upgrade-test: fault-dependencies $(RELEASED_KV) ## Test rolling upgrades from the earlier releases, and rollbacks [RELEASED_KV=BINARY]
-	for old in $(RELEASED_KV); do \
-	    Tests/System/Nemesis/upgrade --old $$old; \
-	    RELEASED_KV=$$old KV_EXECUTABLE='$(or $(KV_EXECUTABLE),.build/release/kv)' Tests/System/Compatibility/secured-upgrade; \
-	    RELEASED_KV=$$old KV_EXECUTABLE='$(or $(KV_EXECUTABLE),.build/release/kv)' Tests/run backup -k ReleaseTests; \
-	done
+upgrade-test: fault-dependencies $(if $(KV_EXECUTABLE),,build) $(RELEASED_KV) ## Test rolling upgrades from the last release, and rollbacks
+	export RELEASED_KV=$(RELEASED_KV) KV_EXECUTABLE='$(or $(KV_EXECUTABLE),.build/release/kv)'; \
+	Tests/System/Nemesis/upgrade; \
+	Tests/System/Compatibility/secured-upgrade; \
+	Tests/run backup -k ReleaseTests
 
 .PHONY: api-check
-api-check: debug-build ## Compare the CLI, HTTP API, settings and libraries with the earlier releases
+api-check: debug-build ## Compare the CLI, HTTP API, settings and libraries with the last release
 	Tests/System/Compatibility/run
 
 .PHONY: api-docs

@@ -28,7 +28,7 @@ jobs:
       - &checkout
         uses: actions/checkout@v5
         with:
-          # The upgrade test builds the earlier releases from the history.
+          # The upgrade tests build the last release from the history.
           fetch-depth: 0
           persist-credentials: false
       - &trust

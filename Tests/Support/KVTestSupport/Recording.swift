@@ -5,6 +5,9 @@ package struct Recording: Sendable, CustomStringConvertible {
     /// In ascending order of level. `GoldenDocumentTests` fails if a level is missing.
     package static let all: [Recording] = try! FileManager.default.contentsOfDirectory(atPath: Repository.releases.path)
         .compactMap(Recording.init(name:)).sorted { ($0.level, $0.description) < ($1.level, $1.description) }
+    /// Rolling upgrades start at this level, so the messages of earlier levels are not recorded.
+    package static let oldestWireLevel = 11
+    package static let withMessages: [Recording] = all.filter { $0.level >= oldestWireLevel }
 
     package let level: Int
     /// The directory's name.

@@ -111,14 +111,12 @@ class ReleaseTests(BackupCase):
         cluster = self.cluster(nodes=3, binary=released)
         put(cluster, "key")
         copy = "kv snapshot save --replace a.kvsnap; kv snapshot restore a.kvsnap"
-        # Releases before 0.2.0 print no cluster level, and lack the backup features of level 8.
-        warnings = 0 if "cluster level" in self.shell(cluster.url(), "kv version", BINARY=released) else 2
         for server in (None, *cluster.servers.values()):
             if server:
                 server.stop()
                 server.command[0] = self.binary
                 cluster.start()
-            self.assertEqual(self.shell(cluster.url(), copy).count("`kv upgrade finish`"), warnings)
+            self.assertNotIn("warning", self.shell(cluster.url(), copy))
         self.shell(cluster.url(), "kv upgrade finish")
         eventually(lambda: all(cluster.ask("/backup", name)["available"] for name in cluster.nodes), "the new level")
         self.assertNotIn("warning", self.shell(cluster.url(), copy))

@@ -17,16 +17,6 @@ def relaxes_a_limit(fact, released):
     return any(float(match[3]) >= old if match[2] == "max" else float(match[3]) <= old for old in limits)
 
 
-def guarantee(fact):
-    return fact.partition(" requires ")[0]
-
-
-def differences(older, newer):
-    """The older facts that the newer ones do not stand for. A guarantee stays together with its obligations."""
-    changed = {guarantee(fact) for fact in older ^ newer}
-    return {fact for fact in older if guarantee(fact) in changed}
-
-
 def breaking_changes(released, current):
     for fact in released - current:
         if " requires " not in fact:

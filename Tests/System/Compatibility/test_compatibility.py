@@ -1,16 +1,12 @@
 """Changes a small interface of each kind, and checks exactly which changes are reported."""
 
-import contextlib
-import io
 import json
 import pathlib
-import random
 import subprocess
 import tempfile
 import types
 import unittest
 
-import baselines
 import interfaces
 import swift_api
 from facts import breaking_changes
@@ -111,57 +107,3 @@ class CompatibilityTests(unittest.TestCase):
         self.assertIn(
             "removed or changed: Library.Outcome", breaking_changes(released, swift_facts("import Moved", SWIFT))
         )
-
-
-def random_interface(draw):
-    facts = set()
-    for subject in "abcd":
-        if draw.random() < 0.8:
-            facts |= {subject, f"{subject} requires maximum {draw.choice([1, 2, 2, 2, 3])}"}
-            facts |= {f"{subject} requires {detail}" for detail in "xy" if draw.random() < 0.15}
-    return facts
-
-
-class BaselineTests(unittest.TestCase):
-    def setUp(self):
-        self.directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-        self.output = self.enterContext(contextlib.redirect_stdout(io.StringIO()))
-        self.first, self.second = self.directory / "first", self.directory / "second"
-        baselines.record(self.first, [], {"cli": {"get", "del"}})
-
-    def test_a_release_that_breaks_an_older_one_is_not_recorded(self):
-        self.assertTrue(baselines.record(self.second, [self.first], {"cli": {"get"}}))
-        self.assertIn("removed or changed: del", self.output.getvalue().splitlines())
-        self.assertFalse(self.second.exists())
-        self.assertEqual((self.first / "cli.txt").read_text(), "del\nget\n")
-
-    def test_an_older_baseline_keeps_only_its_differences(self):
-        (self.first / "accepted.txt").write_text("removed or changed: del")
-        self.assertFalse(baselines.record(self.second, [self.first], {"cli": {"get", "put"}}))
-        self.assertEqual((self.first / "cli.txt").read_text(), "del\n")
-        self.assertEqual((self.second / "cli.txt").read_text(), "get\nput\n")
-        self.assertFalse(baselines.compare([self.first, self.second], {"cli": {"get", "put"}}))
-        self.assertTrue(baselines.compare([self.first, self.second], {"cli": {"put"}}))
-
-    def test_the_differences_give_the_verdict_of_complete_baselines(self):
-        verdicts = set()
-        for seed in range(60):
-            draw, complete = random.Random(seed), {}
-            for number in range(draw.randint(2, 4)):
-                facts = random_interface(draw)
-                for directory, released in complete.items():
-                    with (directory / "accepted.txt").open("a") as reviewed:
-                        reviewed.writelines(f"{change}\n" for change in breaking_changes(released, facts))
-                newest = self.directory / f"{seed}-{number}"
-                newest.mkdir()
-                self.assertFalse(baselines.record(newest, list(complete), {"cli": facts}), seed)
-                complete[newest] = facts
-            for _ in range(20):
-                current = facts | random_interface(draw) if draw.random() < 0.5 else random_interface(draw)
-                expected = any(
-                    set(breaking_changes(released, current)) - baselines.read(directory / "accepted.txt")
-                    for directory, released in complete.items()
-                )
-                self.assertEqual(baselines.compare(list(complete), {"cli": current}), expected, seed)
-                verdicts.add(expected)
-        self.assertEqual(verdicts, {False, True})

@@ -12,10 +12,9 @@ import machines
 import tools
 from cgroups import Cgroups
 from control_plane import ControlPlane
-from harness.program import ROOT, executable, say
+from harness.program import RELEASE, RELEASED_KV, executable, say
 from harness.waiting import eventually
 
-RELEASE = "06ab406"
 ZONES = ("a", "b", "c", "a")
 VOLUMES = 40
 PROGRAMS = ("buildah", "containerd", "coredns", "debootstrap", "helm", "iptables", "kubelet", "runc")
@@ -31,7 +30,7 @@ def enter(needs_release):
     if subprocess.run([*NAMESPACES, "true"]).returncode != 0:
         sys.exit("Cannot run kubelets without namespaces. Run this test as root, or in a privileged container.")
     say("building the images")
-    released = {"released": f"{ROOT}/.build/releases/{RELEASE}/kv"} if needs_release else {}
+    released = {"released": RELEASED_KV} if needs_release else {}
     images.build({"new": executable(build=False)} | released)
     directory = pathlib.Path(tempfile.mkdtemp(prefix="kv-kubernetes-"))
     try:

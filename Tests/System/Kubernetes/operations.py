@@ -83,14 +83,14 @@ def reinstall(store):
     store.check()
 
 
-def _parent(store, name, chart):
+def _parent(store, name):
     """A chart with two stores."""
     parent = store.lab.directory / name
     shutil.rmtree(parent, ignore_errors=True)
-    shutil.copytree(chart, parent / "charts/kvstore")
-    dependencies = [{"name": "kvstore", "version": "*", "alias": alias} for alias in ALIASES]
-    if chart == CHART:
-        dependencies = [entry | {"condition": f"{entry['alias']}.enabled"} for entry in dependencies]
+    shutil.copytree(CHART, parent / "charts/kvstore")
+    dependencies = [
+        {"name": "kvstore", "version": "*", "alias": alias, "condition": f"{alias}.enabled"} for alias in ALIASES
+    ]
     (parent / "Chart.yaml").write_text(
         json.dumps({"apiVersion": "v2", "name": name, "version": "1.0.0", "dependencies": dependencies})
     )
@@ -109,7 +109,7 @@ def _await_own_endpoints(store, name):
 
 def subcharts(store):
     """Two stores in one release, with another UID and under a quota. The first attempt names a missing image."""
-    names, parent = ALIASES, _parent(store, "shop", CHART)
+    names, parent = ALIASES, _parent(store, "shop")
     limits = {"resources": {"limits": {"cpu": 1}}}
     shared = {"enabled": True, "replicas": 1, "podSecurityContext": OTHER_USER, "jobs": limits, **limits}
     image = {"repository": images.REPOSITORY, "tag": "new"}
@@ -125,23 +125,6 @@ def subcharts(store):
         assert store.run(f"kubectl exec {name}-0 -c kv -- id -u") == f"{OTHER_USER['runAsUser']}\n"
         _await_own_endpoints(store, name)
     store.run("helm uninstall shop --wait && kubectl delete quota limits")
-
-
-def released_subcharts(store):
-    """The released chart gave two stores one selector. The second upgrade separates their Services."""
-    names = [f"old-{alias}" for alias in ALIASES]
-    shared = {"replicas": 1, "image": {"repository": images.REPOSITORY, "tag": "new"}}
-    values = store.lab.directory / "old.json"
-    values.write_text(json.dumps({alias: {"nameOverride": f"old-{alias}", **shared} for alias in ALIASES}))
-    store.run(f"helm install old {_parent(store, 'old', store.lab.released_chart())} -f {values} --wait")
-    upgrade = f"helm upgrade old {_parent(store, 'old', CHART)} -f {values} --wait"
-    store.run(upgrade)
-    eventually(lambda: _endpoints(store, names[0]) == {f"{name}-0" for name in names}, "the shared endpoints")
-    for _ in range(2):
-        store.run(upgrade)
-        for name in names:
-            _await_own_endpoints(store, name)
-    store.run("helm test old && helm uninstall old --wait")
 
 
 def install_without_hooks(store):

@@ -11,21 +11,18 @@ from typing import Any
 
 from cluster import CONTROLLER, NODES, Cluster
 from embedded import Embedded
-from harness.http import get_json, has_status
+from harness.http import get_json
 from harness.ports import host_port
 from harness.processes import output
 from harness.program import say
 from tools import Nothing
 
 START_SECONDS, HEAL_SECONDS, COMMAND_SECONDS = 60, 120, 90
-FIRST_LEVEL = 5
-"""The level of the first release, which has no /upgrade route."""
 
 
-def newest_level(program: str) -> int | None:
-    """The highest cluster level that a binary supports. Releases before level 8 do not print it."""
-    match = re.search(r"cluster level (\d+)", output([program, "version"]))
-    return int(match[1]) if match else None
+def newest_level(program: str) -> int:
+    """The highest cluster level that a binary supports."""
+    return int(re.findall(r"cluster level (\d+)", output([program, "version"]))[0])
 
 
 class Releases(Cluster):
@@ -114,12 +111,7 @@ class Releases(Cluster):
         return words
 
     def level(self) -> int:
-        try:
-            return self.ask("/upgrade")["level"]
-        except OSError as error:
-            if not has_status(error, 404):
-                raise
-            return FIRST_LEVEL
+        return self.ask("/upgrade")["level"]
 
     def markers(self) -> dict[str, str]:
         """What the folders say of their format, by server."""

@@ -8,6 +8,9 @@ import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(HERE)))
+RELEASE = "653c7a1e"
+"""The commit of the release that rolling upgrades start from. The Makefile reads this line."""
+RELEASED_KV = os.path.join(ROOT, ".build", "releases", RELEASE, "kv")
 
 
 def say(text):
@@ -29,6 +32,6 @@ def executable(build=True):
 
 
 def is_optimized(path=None):
-    """Whether this `kv`, or the one under test, is a release build. Versions before 0.5.0 count as one."""
-    done = subprocess.run([path or executable(), "version", "-o", "json"], capture_output=True, text=True)
-    return done.returncode != 0 or json.loads(done.stdout).get("optimized", True)
+    """Whether this `kv`, or the one under test, is a release build."""
+    done = subprocess.run([path or executable(), "version", "-o", "json"], capture_output=True, check=True)
+    return json.loads(done.stdout)["optimized"]

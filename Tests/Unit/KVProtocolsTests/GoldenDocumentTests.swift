@@ -52,18 +52,18 @@ import Testing
         return document
     }
 
-    @Test(arguments: Recording.all)
+    @Test(arguments: Recording.withMessages)
     func `recorded heartbeats and replies survive decoding and re-encoding`(recording: Recording) throws {
         let level = recording.level
         let beat = try compare(Heartbeat.self, "heartbeat.json", in: recording)
-        #expect(beat.level ?? ClusterLevel.oldest == level)
+        #expect(beat.level == level)
         #expect(!beat.leading.isEmpty)
         #expect(try compare(Heartbeat.self, "first-heartbeat.json", in: recording).cluster == 0)
         _ = try compare(HeartbeatReply.self, "reply.json", in: recording)
         let map = try #require(try compare(HeartbeatReply.self, "reply-with-map.json", in: recording).map)
         #expect(map.level == level)
         #expect(map.partitions.count == 16 && map.nodes.count == 3)
-        #expect(map.partitions.allSatisfy { $0.isSized == (level >= ClusterLevel.quorums) })
+        #expect(map.partitions.allSatisfy { $0.isSized })
     }
 
     @Test func `the heartbeat fields that level 9 adds have fixed names`() throws {
@@ -117,10 +117,8 @@ import Testing
     /// Before a release that raises `ClusterLevel.newest`, the documents of the new level must be recorded.
     @Test(arguments: ClusterLevel.oldest...ClusterLevel.newest)
     func `every level has golden files`(level: Int) throws {
-        for name in [
-            "frames.txt", "messages.txt", "heartbeat.json", "controller/controller_state.json", "stopped.tar.gz",
-            "killed.tar.gz", "all.kvsnap",
-        ] {
+        let messages = level < Recording.oldestWireLevel ? [] : ["frames.txt", "messages.txt", "heartbeat.json"]
+        for name in messages + ["controller/controller_state.json", "stopped.tar.gz", "killed.tar.gz", "all.kvsnap"] {
             #expect(
                 FileManager.default.fileExists(atPath: Self.directory(level).appending(path: name).path),
                 "Tests/Releases/level-\(level)/\(name) is missing; Tests/Releases/README.md says how it is made")

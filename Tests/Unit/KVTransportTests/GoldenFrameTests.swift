@@ -75,12 +75,12 @@ import KVPeers
         }
     }
 
-    @Test(arguments: Recording.all)
+    @Test(arguments: Recording.withMessages)
     func `recorded frames are read and written byte for byte`(recording: Recording) throws {
         try check(Self.frames(at: recording.path("frames.txt")), level: recording.level)
     }
 
-    @Test(arguments: ClusterLevel.oldest...ClusterLevel.newest)
+    @Test(arguments: Recording.oldestWireLevel...ClusterLevel.newest)
     func `messages of every level are read and written byte for byte`(level: Int) throws {
         try check(Self.messages(level), level: level)
     }
@@ -93,7 +93,7 @@ import KVPeers
     }
 
     /// A message without a golden frame could change unnoticed.
-    @Test(arguments: ClusterLevel.oldest...ClusterLevel.newest)
+    @Test(arguments: Recording.oldestWireLevel...ClusterLevel.newest)
     func `every message type has a golden frame`(level: Int) throws {
         var random = RandomMessages(seed: 1, level: level)
         let tags = Set(try random.everyCase().map { Array(try frame([$0]).readableBytesView)[5] })
