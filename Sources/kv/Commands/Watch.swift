@@ -13,16 +13,15 @@ struct Watch: AsyncParsableCommand {
             Prints every change that is acknowledged after the message "watching" appears. Changes to the same key \
             are in order. Each line contains the event (put, delete or expire), key and value, separated by tabs.
 
-            If the connection drops, the watch reconnects and resumes where it left off. It prints a warning if \
-            events were missed. Events may repeat after a reconnect; use the versions in -o json to deduplicate \
-            them.
+            If the connection drops, the watch reconnects and resumes where it left off. Events may repeat after a \
+            reconnect; use the versions in -o json to deduplicate them.
 
-            A reset occurs at the start, and whenever events were missed. With --initial, each reset prints the line \
-            "reset" and then the current keys as puts.
+            A reset occurs at the start, and whenever events were missed. The line "reset" marks missed events. With \
+            --initial, every reset prints that line and then the current keys as puts.
 
-            --exec runs a shell command after each change or reset, one at a time. It gets KV_WATCH_EVENT, \
-            KV_WATCH_KEY and KV_WATCH_VERSION, and the value on standard input. It does not run for the keys that \
-            --initial prints, so let it read them after a reset.
+            --exec runs a shell command after each change or reset, one at a time, and retries it until it succeeds. \
+            It gets KV_WATCH_EVENT, KV_WATCH_KEY and KV_WATCH_VERSION, and the value on standard input. It does not \
+            run for the keys that --initial prints, so let it read them after a reset.
 
             --view keeps a file or a program in step with the keys. It passes all keys and values as one JSON \
             document, at the start and whenever they have changed. It merges bursts, never shows part of a \

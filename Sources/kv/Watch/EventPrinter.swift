@@ -29,6 +29,10 @@ struct EventPrinter {
         case .reset:
             let remedy = initialKeys == nil ? "run `kv ls` to read the current keys" : "printing the current keys again"
             Output.note(hasReceivedReset ? "some change events were lost; \(remedy)" : "watching")
+            // Without this line, a consumer could not tell that its keys are outdated.
+            if hasReceivedReset || initialKeys != nil {
+                Terminal.write(Array((format == .raw ? "reset\n" : "{\"event\":\"reset\"}\n").utf8))
+            }
             hasReceivedReset = true
             try await showCurrentKeys()
             try await runCommand(after: nil)
@@ -43,6 +47,7 @@ struct EventPrinter {
         return remainingChangeCount > 0
     }
 
+    /// Runs the command until it succeeds, because no later event would repeat the change.
     /// - Parameter change: `nil` for a reset.
     private func runCommand(after change: Change?) async throws {
         guard let command else { return }
@@ -50,8 +55,12 @@ struct EventPrinter {
             "KV_WATCH_EVENT": change?.kind.rawValue ?? "reset", "KV_WATCH_KEY": change?.key ?? "",
             "KV_WATCH_VERSION": change?.version.description ?? "",
         ]
-        let termination: ChildProcess.Termination = try await command.run(variables, input: change?.value ?? [])
-        if termination != .status(0) { Terminal.printError("the --exec command \(termination); still watching") }
+        var retry = DeliveryRetry()
+        while true {
+            let termination: ChildProcess.Termination = try await command.run(variables, input: change?.value ?? [])
+            if termination == .status(0) { return }
+            try await retry.wait(after: "the --exec command \(termination)")
+        }
     }
 
     private func hides(_ change: Change) -> Bool {
@@ -61,8 +70,6 @@ struct EventPrinter {
     private mutating func showCurrentKeys() async throws {
         guard var keys = initialKeys.take() else { return }
         defer { initialKeys = keys }
-        // Print a reset line first. Without it, a consumer could not drop the keys whose deletion it has missed.
-        Terminal.write(Array((format == .raw ? "reset\n" : "{\"event\":\"reset\"}\n").utf8))
         try await keys.list { event in
             let change: Change? = Change(event)
             if change.map(hides) != true { show(event, change) }

@@ -20,7 +20,6 @@ struct ViewWriter: Sendable {
 
     /// How long to wait for the rest of a burst after its first change.
     private static let burstDelay = Duration.milliseconds(200)
-    private static let maximumRetrySeconds: Int = 10
     private static let slowCommandSeconds: Int = 10
 
     private let path: String?
@@ -74,12 +73,11 @@ struct ViewWriter: Sendable {
 
     /// Retries with the view's latest state until a delivery succeeds, and returns the document that was delivered.
     private func deliver(_ first: [UInt8], orLatestOf view: LiveView, isFirst: Bool) async throws -> [UInt8] {
-        var (document, seconds) = (first, 1)
-        while let problem = try await attempt(document, isFirst: isFirst && seconds == 1) {
-            Terminal.printError("\(problem); retrying in \(seconds) s")
-            try await Task.sleep(for: .seconds(seconds))
+        var (document, retry) = (first, DeliveryRetry())
+        while let problem = try await attempt(document, isFirst: isFirst && retry.isFirstAttempt) {
+            try await retry.wait(after: problem)
             if view.isEnded, let error = view.error { throw error }
-            (document, seconds) = (try encode(view.snapshot), min(2 * seconds, Self.maximumRetrySeconds))
+            document = try encode(view.snapshot)
         }
         return document
     }

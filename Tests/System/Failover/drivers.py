@@ -59,7 +59,7 @@ class CLI:
         process = spawn(command, env=self.environment, text=True, stdout=subprocess.PIPE, stderr=subprocess.PIPE)
         output, errors = process.communicate(timeout=120)
         if process.returncode == 0:
-            return output.split()[1] if operation == "watch" else " ".join(output.split())
+            return output.splitlines()[-1].split()[1] if operation == "watch" else " ".join(output.split())
         return {3: "absent", 6: f"unknown: {errors}"}.get(process.returncode, f"failed: {errors}")
 
     def close(self):

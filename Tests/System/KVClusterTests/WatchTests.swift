@@ -29,7 +29,7 @@ import Testing
             // On a busy machine, two other nodes may become leader before the watch has reconnected. The first one's
             // writes may then be missing, and are reported as lost. `WatchingTests` has the cases in which none may be
             // missing.
-            let isLossTold = watch.errors.contains("some change events were lost")
+            let isLossTold = watch.output.split(separator: "\n").contains("reset")
             for (key, values) in Self.told(watch.output) {
                 // A write whose response was lost was repeated, and a reconnect may have delivered an event twice.
                 let rounds = victims.indices.map { "\($0)" } + ["deleted"]
@@ -43,7 +43,7 @@ import Testing
 
     private static func told(_ output: String) -> [String: [String]] {
         var told: [String: [String]] = [:]
-        for line in output.split(separator: "\n") {
+        for line in output.split(separator: "\n") where line != "reset" {
             let parts = line.split(separator: "\t").map(String.init)
             told[parts[1], default: []].append(parts[0] == "put" ? parts[2] : "deleted")
         }

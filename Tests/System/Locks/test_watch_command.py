@@ -51,11 +51,20 @@ class WatchCommandTests(LockCase):
         self.assertEqual(json.loads(self.line(single))["event"], "delete")
         self.exits(raw, 0)
 
-    def test_each_reset_lists_again_and_older_events_are_skipped(self) -> None:
+    def use_resetting_node(self) -> None:
         server = self.enterContext(ThreadingHTTPServer(("127.0.0.1", 0), ResettingNode))
         threading.Thread(target=server.serve_forever, daemon=True).start()
         self.addCleanup(server.shutdown)
         self.url = f"http://127.0.0.1:{server.server_port}"
+
+    def test_a_gap_is_marked_in_the_output(self) -> None:
+        self.use_resetting_node()
+        self.assertEqual(self.watch().communicate(timeout=120)[0], b"reset\nput\tk\t1\n")
+        lines = self.watch("-o", "json").communicate(timeout=120)[0].splitlines()
+        self.assertEqual([json.loads(line)["event"] for line in lines], ["reset", "put"])
+
+    def test_each_reset_lists_again_and_older_events_are_skipped(self) -> None:
+        self.use_resetting_node()
         output, errors = self.watch("--initial", "--exec", "echo ran").communicate(timeout=120)
         self.assertEqual(output, b"reset\nput\tk\t2\nran\n" * 2 + b"put\tk\t3\nran\n", errors)
 
@@ -68,12 +77,15 @@ class WatchCommandTests(LockCase):
         self.assertEqual([self.line(watch), self.line(watch)], [f"put\t{key}\t{value}", f"put|{key}|{version}|{value}"])
         self.exits(watch, 0)
 
-    def test_a_command_may_fail_without_reading_its_input(self) -> None:
-        watch = self.watch(self.name, "--exec", "echo ran; exit 3")
-        self.assertEqual(self.line(watch), "ran")
+    def test_a_failed_command_is_repeated_for_the_same_change(self) -> None:
+        marker = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "failed")
+        script = f"[ $KV_WATCH_EVENT = reset ] || [ -e {marker} ] || {{ touch {marker}; exit 3; }}; wc -c"
+        watch = self.watch(self.name, "--exec", script)
+        self.assertEqual(self.line(watch), "0")
         self.store.put(self.name, b"v" * 100_000)
-        errors = watch.communicate(timeout=120)[1]
-        self.assertEqual((watch.returncode, errors.count(b"exited with status 3")), (0, 2))
+        output, errors = watch.communicate(timeout=120)
+        self.assertEqual((watch.returncode, errors.count(b"exited with status 3; retrying")), (0, 1))
+        self.assertEqual(output.splitlines()[1:], [b"100000"])
 
     def test_a_signal_reaches_the_children_of_the_command(self) -> None:
         script = """sh -c 'trap "echo stopped; exit" TERM; echo ready; while :; do sleep 0.1; done'; true"""
