@@ -14,6 +14,28 @@ import Testing
         return state
     }
 
+    @Test func `only a new cluster without keys leaves the last state in place`() {
+        var state = ViewState(maximumBytes: 300)
+        func load(_ keys: [String], at position: String) {
+            state.apply(.reset(position: position))
+            let page = keys.map { Entry(key: $0, value: [], version: .zero, expiresAt: 1) }
+            state.apply(page: page, isLast: true, afterReset: state.resetCount)
+            _ = state.beginStream()
+            state.apply(.heartbeat(position: position, isBehind: false))
+        }
+        load(["old"], at: "AQEAAAAAAAAAAA")
+        for _ in 0..<2 {
+            load([], at: "AQIAAAAAAAAAAA")
+            #expect(state.snapshot["old"] != nil && !state.isCurrent && state.lastError?.code == "new_cluster")
+        }
+        state.apply(.change(.put) { Change(kind: .put, key: "new", value: [], version: .zero) })
+        state.apply(.heartbeat(position: nil, isBehind: false))
+        #expect(state.snapshot.entries.map(\.key) == ["new"] && state.isCurrent && state.lastError == nil)
+        // The same cluster, in the other format of positions.
+        load([], at: "AgIAAAAAAAAAAQ")
+        #expect(state.snapshot.count == 0 && state.isCurrent)
+    }
+
     @Test func `only rejections without a long pause end a loaded view`() {
         var state = ViewState(maximumBytes: 300, rejectionTimeout: .seconds(100))
         _ = state.beginStream()

@@ -155,9 +155,11 @@ class _Follower(_Watcher):
             if isinstance(news, Change):
                 self.state.change(news)
             elif isinstance(news, Reset):
-                self.state.reset()
+                self.state.reset(self._reached)
             elif event.name == "heartbeat":
                 self.state.heartbeat(event.is_behind())
+                if self.state.awaits_restore:
+                    self.health.note_new_cluster()
             if self.state.revision != revision:
                 self.changed.notify_all()
             if self.state.needs_reconnect:

@@ -10,6 +10,7 @@ _QUIET_SECONDS = 2.0
 """Shorter interruptions, such as a reconnect, are not logged."""
 _REJECTION_GAP_SECONDS = 60.0
 """After a longer pause between rejections, it is not known that the token has been invalid all that time."""
+_NEW_CLUSTER = "new_cluster"
 
 
 class _ViewHealth:
@@ -22,7 +23,7 @@ class _ViewHealth:
         self._rejection_seconds = rejection_seconds
         self._first_rejection = self._last_rejection = -math.inf
         self._behind_since = math.inf
-        self._logged: set[type] = set()
+        self._logged: set[type | str] = set()
 
     def is_final(self, error: StoreError, now: float) -> bool:
         """Records an error, and returns whether it ends the view.
@@ -40,6 +41,13 @@ class _ViewHealth:
         self._last_rejection = now
         return now - self._first_rejection >= self._rejection_seconds
 
+    def note_new_cluster(self) -> None:
+        message = (
+            "a new cluster has replaced the old one, and has none of the view's keys; "
+            "restore them, or restart the view to accept that they are gone"
+        )
+        self.last_error, self._last_rejection = Unavailable(message, code=_NEW_CLUSTER), -math.inf
+
     def news(self, is_current: bool, now: float) -> str | None:
         """What to log: that the view is behind, once for each class of error, or that it has recovered."""
         if is_current:
@@ -47,7 +55,9 @@ class _ViewHealth:
             self.is_loaded, self.last_error, self._last_rejection, self._behind_since = True, None, -math.inf, math.inf
             return "is current again" if was_logged else None
         self._behind_since = min(self._behind_since, now)
-        if not self.is_loaded or now < self._behind_since + _QUIET_SECONDS or type(self.last_error) in self._logged:
+        # A new cluster follows an outage, but needs a different remedy.
+        cause = _NEW_CLUSTER if self.last_error and self.last_error.code == _NEW_CLUSTER else type(self.last_error)
+        if not self.is_loaded or now < self._behind_since + _QUIET_SECONDS or cause in self._logged:
             return None
-        self._logged |= {type(None), type(self.last_error)}
+        self._logged |= {type(None), cause}
         return f"is not current, and keeps trying: {self.last_error!r}" if self.last_error else "has not caught up"

@@ -3,10 +3,14 @@
 A listing is not a snapshot, so it can have part of a transaction, or lack a key whose put is still in the stream. It is
 therefore merged with the stream in a draft. The draft is published when a connection that was opened after the listing
 has caught up. An older connection would not do, because its heartbeats can predate the listing.
+
+An empty draft from another cluster does not replace the entries, because that cluster probably awaits a restore.
 """
 
 from __future__ import annotations
 
+import base64
+import re
 from collections.abc import Iterable
 
 from ._errors import Invalid
@@ -26,8 +30,15 @@ def _is_newer(item: Entry | Change, known: Entry | Change | None) -> bool:
     return known is None or version_key(item.version) > version_key(known.version)
 
 
+def _cluster_id(position: str | None) -> bytes | None:
+    """A position starts with a format byte and the eight bytes of the cluster ID, which are 12 characters of base64."""
+    start = re.match(r"[A-Za-z0-9_-]{12}", position or "")
+    return base64.urlsafe_b64decode(start[0])[1:] if start else None
+
+
 class _Contents:
-    def __init__(self) -> None:
+    def __init__(self, cluster_id: bytes | None = None) -> None:
+        self.cluster_id = cluster_id
         self.entries: dict[str, Entry] = {}
         self.size = 0
         self.deleted: dict[str, Change] = {}
@@ -59,6 +70,8 @@ class _ViewState:
         self.listing: object | None = None
         """Identifies the listing that is needed, if any. A listing must start after this was set."""
         self.needs_reconnect = False
+        self.awaits_restore = False
+        """Whether the last heartbeat would have published a new cluster's empty draft."""
         self._max_bytes = max_bytes
         self._has_reset = self._has_heartbeat = False
         self._transaction: list[Change] = []
@@ -80,10 +93,10 @@ class _ViewState:
         self.needs_reconnect = self._has_heartbeat = False
         self._set_current(False)
 
-    def reset(self) -> None:
+    def reset(self, position: str | None = None) -> None:
         self._take_transaction()
         self._streamed, self._has_reset = {}, True
-        self._start_draft()
+        self._start_draft(_cluster_id(position))
 
     def page(self, listing: object, entries: Iterable[Entry] | None) -> None:
         """None ends the listing."""
@@ -114,13 +127,18 @@ class _ViewState:
         if self._draft.disputed and not is_behind and (self._has_heartbeat or self.published is self._draft):
             # The previous stream skipped changes, and broke before it could send its reset.
             self._start_draft()
-        if self._has_heartbeat and not is_behind and self.listing is None and not self.needs_reconnect:
+        is_complete = self._has_heartbeat and not is_behind and self.listing is None and not self.needs_reconnect
+        is_emptied = bool(self.published.entries) and not self._draft.entries
+        is_replaced = self._has_reset and self._draft.cluster_id != self.published.cluster_id
+        self.awaits_restore = is_complete and is_emptied and is_replaced
+        if is_complete and not self.awaits_restore:
             self.published = self._draft
         self._has_heartbeat = True
         self._set_current(self._has_reset and self.published is self._draft and not is_behind)
 
-    def _start_draft(self) -> None:
-        self._draft, self.listing, self.needs_reconnect = _Contents(), object(), False
+    def _start_draft(self, cluster_id: bytes | None = None) -> None:
+        self._draft = _Contents(cluster_id or self._draft.cluster_id)
+        self.listing, self.needs_reconnect = object(), False
         self._set_current(False)
 
     def _take_transaction(self) -> list[Change]:

@@ -67,6 +67,8 @@ extension StoreClient {
 /// The view lags behind the cluster, so reads are not linearizable. A key never reverts to an older version, except
 /// when the view's watch resets and the keys are reloaded. During an outage, the view keeps its last state and keeps
 /// trying. It logs a warning with the label `kvstore` when it has not been current for 2 s, and when it recovers.
+/// It also keeps its last state while a new cluster at the same address has no key under the prefix. `lastError` then
+/// has the code `new_cluster`.
 ///
 /// Iterating yields the current snapshot, and a new snapshot whenever the keys or `isCurrent` have changed. A slow
 /// reader skips to the latest snapshot. The iteration ends when the view ends or the task is cancelled, and throws if

@@ -27,15 +27,22 @@ struct ViewFeeder: Sendable {
         while !Task.isCancelled, !state.read(\.isEnded) {
             await state.wait { !$0.isCurrent }
             await state.wait(until: .now + .seconds(2)) { $0.isCurrent }
-            var loggedKinds: Set<StoreError.Kind?> = []
+            var loggedCauses: Set<String?> = []
             while !Task.isCancelled, state.read({ !$0.isCurrent && !$0.isEnded }) {
                 let error: StoreError? = state.read(\.lastError)
                 log.warn("\(name) is not current, and keeps trying: \(error?.message ?? "it has not caught up")")
-                loggedKinds.formUnion([nil, error?.kind])
-                await state.wait { [loggedKinds] in $0.isCurrent || !loggedKinds.contains($0.lastError?.kind) }
+                loggedCauses.formUnion([nil, error.map(Self.cause)])
+                await state.wait { [loggedCauses] in
+                    $0.isCurrent || !loggedCauses.contains($0.lastError.map(Self.cause))
+                }
             }
-            if !loggedKinds.isEmpty, state.read(\.isCurrent) { log.warn("\(name) is current again") }
+            if !loggedCauses.isEmpty, state.read(\.isCurrent) { log.warn("\(name) is current again") }
         }
+    }
+
+    /// Errors with the same cause are logged once. A new cluster follows an outage, but needs a different remedy.
+    private static func cause(of error: StoreError) -> String {
+        error.code == ViewState.newClusterCode ? error.code : "\(error.kind)"
     }
 
     private func runWatch() async {

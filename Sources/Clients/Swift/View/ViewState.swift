@@ -1,3 +1,5 @@
+internal import KVJSON
+
 /// A live view's state machine, without I/O or a clock. It merges a listing of the keys with the events of a watch
 /// stream.
 ///
@@ -5,6 +7,8 @@
 /// listing and the events are therefore merged without being shown to readers. When the listing is complete, the view
 /// opens a new stream, and shows the result once that stream has caught up. The stream that delivered the reset cannot
 /// prove that it has caught up with the listing, because its heartbeats may predate the listing.
+///
+/// An empty listing from another cluster does not replace the entries, because that cluster probably awaits a restore.
 struct ViewState: Sendable {
     enum Phase: Sendable {
         case awaitingReset, listing
@@ -18,6 +22,8 @@ struct ViewState: Sendable {
         let changeCount: Int
         let isCurrent: Bool
     }
+
+    static let newClusterCode = "new_cluster"
 
     private let maximumBytes: Int
     private let maximumTombstones: Int
@@ -35,6 +41,10 @@ struct ViewState: Sendable {
     /// How often the entries that readers see have changed. Publishing a listing counts as one change.
     private var changeCount = 0
     private var isCaughtUp = false
+    /// The ID of the cluster that sent the latest reset.
+    private var cluster: [UInt8]?
+    /// The ID of the cluster whose entries readers see.
+    private var publishedCluster: [UInt8]?
 
     private(set) var phase = Phase.awaitingReset
     /// The number of resets so far. It identifies the listing that is currently needed.
@@ -86,6 +96,7 @@ struct ViewState: Sendable {
         case .reset(let newPosition):
             beginReload(.listing)
             position = newPosition ?? position
+            cluster = position.flatMap(Self.clusterID)
             resetCount += 1
         case _ where phase == .awaitingReset: break
         case .change(_, _, let decode):
@@ -136,6 +147,15 @@ struct ViewState: Sendable {
 
     private mutating func handleCaughtUp(hasPosition: Bool) {
         if phase == .catchingUp {
+            if cluster != publishedCluster, map.entries.isEmpty, !lastPublishedEntries.isEmpty {
+                lastError = StoreError(
+                    .unavailable,
+                    "a new cluster has replaced the old one, and has none of the view's keys; restore them, or restart "
+                        + "the view to accept that they are gone", code: Self.newClusterCode)
+                rejections = nil
+                return
+            }
+            publishedCluster = cluster
             phase = .following
             lastPublishedEntries = [:]
             changeCount += 1
@@ -143,6 +163,12 @@ struct ViewState: Sendable {
         guard phase == .following else { return }
         (lastError, rejections) = (nil, nil)
         if hasPosition { map.removeTombstones(fromStream: streamNumber) }
+    }
+
+    /// A position starts with a format byte and the eight bytes of the cluster ID, which are 12 characters of base64.
+    private static func clusterID(inPosition position: String) -> [UInt8]? {
+        guard let bytes = Base64.decodeURLSafe(Array(position.utf8.prefix(12))), bytes.count == 9 else { return nil }
+        return Array(bytes.dropFirst())
     }
 
     private mutating func applyPendingChanges() {

@@ -16,6 +16,7 @@ public struct WatchCursor: Hashable, Sendable {
         versions = [Version?](repeating: nil, count: partitions)
     }
 
+    /// Every format must start with its number and the cluster ID, because the clients' live views read that ID.
     private enum Format: UInt8 {
         /// The cluster, a count, and the version of each partition.
         case full = 1
