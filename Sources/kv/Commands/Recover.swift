@@ -13,7 +13,7 @@ struct Recover: AsyncParsableCommand {
             or outdated, if an embedded controller has permanently lost its majority, if nodes were restored from \
             backups, or if partitions have permanently lost their quorum. Nodes keep serving requests during \
             recovery. If it is interrupted, run it again. The command first contacts the nodes that the plan drops, \
-            and fails if one of them is still serving.
+            and fails if one of them responds.
             """)
 
     @OptionGroup var target: TargetOptions
