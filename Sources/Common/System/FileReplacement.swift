@@ -19,7 +19,8 @@ package final class FileReplacement {
 
     /// Starts a replacement, which must end with `commit` or `abandon`.
     /// - Parameters:
-    ///   - suffix: appended to `path` to name the temporary file.
+    ///   - suffix: appended to `path` to name the temporary file. With `userPathSuffix`, a file of this user that has
+    ///     an ACL keeps its permissions, because an ACL is a deliberate choice.
     ///   - length: the exact length of the content in bytes, which is then allocated in advance, or 0 if unknown.
     package init(
         _ path: String, suffix: String = ".new", length: Int = 0,
@@ -29,10 +30,17 @@ package final class FileReplacement {
         self.disk = disk
         self.path = path
         temporaryPath = path + suffix
+        guard suffix == Self.userPathSuffix, FileACL.isSet(onOwnFile: path) else { return }
+        do {
+            try file.copyPermissions(of: path)
+        } catch {
+            abandon()
+            throw error
+        }
     }
 
     /// Replaces the file with `bytes`. Durable on return; after an error the file has the old or the new content.
-    /// - Parameter keepingPermissions: whether the new file gets the owner, group and mode of the old file.
+    /// - Parameter keepingPermissions: whether the new file gets the owner, group, mode and ACL of the old file.
     package static func write(
         _ bytes: [UInt8], to path: String, suffix: String = ".new", keepingPermissions: Bool = false,
         on disk: any StorageDisk = SystemDisk(followsDirectoryLinks: true)

@@ -55,8 +55,8 @@ package protocol StorageFile: AnyObject, Sendable {
     /// reads as zeros.
     /// - Returns: whether the space was freed.
     func punchHole(from offset: Int) -> Bool
-    /// Durably sets this file's owner, group and mode to those of the file at `path`, if that file exists. Follows
-    /// links.
+    /// Durably sets this file's owner, group, mode and ACL to those of the file at `path`, if that file exists.
+    /// Follows links.
     func copyPermissions(of path: String) throws(StorageError)
     func close()
 }

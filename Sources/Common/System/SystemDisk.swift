@@ -166,15 +166,17 @@ private final class SystemFile: StorageFile, @unchecked Sendable {
         // A user cannot assign a file to a group that the user is not in. That failure is harmless if this user owns
         // the old file and its group has no permissions.
         let canIgnoreGroup = old.st_uid == geteuid() && old.st_mode & 0o070 == 0
-        guard fchown(descriptor, old.st_uid, old.st_gid) == 0 || canIgnoreGroup,
-            fchmod(descriptor, old.st_mode & 0o777) == 0
-        else {
+        func failure() -> StorageError {
             let reason = String(cString: strerror(errno))
-            throw StorageError(
+            return StorageError(
                 .readOnly,
                 "cannot keep its owner \(old.st_uid), group \(old.st_gid) and mode (\(reason)); "
                     + "run the command as that user or as root", path: other)
         }
+        guard fchown(descriptor, old.st_uid, old.st_gid) == 0 || canIgnoreGroup else { throw failure() }
+        // The ACL comes before the mode, so that the wrong users cannot open the file in between.
+        try FileACL.copy(from: other, to: descriptor)
+        guard fchmod(descriptor, old.st_mode & 0o777) == 0 else { throw failure() }
         // `sync` uses fdatasync, which does not cover the owner or the mode.
         guard fsync(descriptor) == 0 else { throw Posix.error("sync the file", path: path) }
     }
