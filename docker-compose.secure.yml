@@ -1,13 +1,12 @@
 # The cluster of docker-compose.yml with TLS and token authentication:
 #
 #   docker compose -f docker-compose.secure.yml up -d --build
-#   docker compose -f docker-compose.secure.yml exec controller cat /security/admin.token
+#   docker compose -f docker-compose.secure.yml run --rm --entrypoint cat security /security/admin.token
 #
 # Then open https://127.0.0.1:8000 and sign in with the token. The browser warns that it does not trust the cluster CA.
 # Other clients need the CA certificate, /security/ca.crt.
 #
-# All containers share /security. On several machines, give each machine only its own files and keep ca.key off all of
-# them; see docs/security.md.
+# Only the `security` service has ca.key and the admin token. Each process has a volume with just its own files.
 name: kvstore-secure
 
 x-process: &process
@@ -26,7 +25,8 @@ x-node: &node
   depends_on: [controller]
 
 services:
-  # Creates missing certificates and the first token, renews certificates that expire soon, and exits.
+  # Creates missing certificates and the first token, renews certificates that expire soon, copies each
+  # process's files to its volume, and exits.
   security:
     <<: *process
     # The other services use the same image, so that it is built once.
@@ -35,9 +35,23 @@ services:
       dockerfile: docker/Dockerfile
       args: { KV_COMMIT: "${KV_COMMIT:-}" }
     restart: "no"
-    command: [security, init, --config, /etc/kv/cluster.json]
+    entrypoint: [sh, -ec]
+    command:
+      - |
+        kv security init --config /etc/kv/cluster.json
+        cd /security
+        for name in controller worker1 worker2 worker3 worker4; do
+          install -C -m 600 ca.crt tokens.json "$$name.crt" "$$name.key" "/security-of/$$name"
+        done
     healthcheck: { disable: true }
-    volumes: ["${KV_CONFIG:-./configs/docker-secure.json}:/etc/kv/cluster.json:ro", "security:/security"]
+    volumes:
+      - "${KV_CONFIG:-./configs/docker-secure.json}:/etc/kv/cluster.json:ro"
+      - "security:/security"
+      - "controller_security:/security-of/controller"
+      - "worker1_security:/security-of/worker1"
+      - "worker2_security:/security-of/worker2"
+      - "worker3_security:/security-of/worker3"
+      - "worker4_security:/security-of/worker4"
 
   controller:
     <<: *process
@@ -48,7 +62,7 @@ services:
     ports: ["127.0.0.1:8000:8000"]
     volumes:
       - "${KV_CONFIG:-./configs/docker-secure.json}:/etc/kv/cluster.json:ro"
-      - "security:/security"
+      - "controller_security:/security:ro"
       - "controller_data:/data"
 
   worker1:
@@ -58,7 +72,7 @@ services:
     ports: ["127.0.0.1:8001:8001"]
     volumes:
       - "${KV_CONFIG:-./configs/docker-secure.json}:/etc/kv/cluster.json:ro"
-      - "security:/security"
+      - "worker1_security:/security:ro"
       - "worker1_data:/data"
 
   worker2:
@@ -68,7 +82,7 @@ services:
     ports: ["127.0.0.1:8002:8002"]
     volumes:
       - "${KV_CONFIG:-./configs/docker-secure.json}:/etc/kv/cluster.json:ro"
-      - "security:/security"
+      - "worker2_security:/security:ro"
       - "worker2_data:/data"
 
   worker3:
@@ -78,7 +92,7 @@ services:
     ports: ["127.0.0.1:8003:8003"]
     volumes:
       - "${KV_CONFIG:-./configs/docker-secure.json}:/etc/kv/cluster.json:ro"
-      - "security:/security"
+      - "worker3_security:/security:ro"
       - "worker3_data:/data"
 
   worker4:
@@ -88,11 +102,16 @@ services:
     ports: ["127.0.0.1:8004:8004"]
     volumes:
       - "${KV_CONFIG:-./configs/docker-secure.json}:/etc/kv/cluster.json:ro"
-      - "security:/security"
+      - "worker4_security:/security:ro"
       - "worker4_data:/data"
 
 volumes:
   security:
+  controller_security:
+  worker1_security:
+  worker2_security:
+  worker3_security:
+  worker4_security:
   controller_data:
   worker1_data:
   worker2_data:

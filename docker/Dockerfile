@@ -28,7 +28,8 @@ RUN apt-get update -qq \
     && rm -rf /var/lib/apt/lists/* \
     && groupadd --gid 10001 kv \
     && useradd --uid 10001 --gid 10001 --no-create-home --home-dir /data --shell /usr/sbin/nologin kv \
-    && install -d -o kv -g kv -m 0700 /data /security
+    && install -d -o kv -g kv -m 0700 /data /security \
+        /security-of/controller /security-of/worker1 /security-of/worker2 /security-of/worker3 /security-of/worker4
 COPY --from=builder /result/kv /usr/local/bin/kv
 # Lua and its libraries are linked statically, so their licences must accompany the binary.
 COPY --from=builder /usr/share/doc/liblua5.1-0-dev/copyright /usr/share/doc/kvstore/lua.copyright
@@ -39,7 +40,8 @@ COPY configs/docker.json /etc/kv/cluster.json
 COPY docker/single.json /etc/kv/single.json
 USER 10001:10001
 WORKDIR /data
-# A new named volume takes owner and mode of this folder, and of /security.
+# A new named volume takes owner and mode of this folder, and of /security. docker-compose.secure.yml fills each process's
+# security volume through /security-of.
 VOLUME /data
 # Ports of the example configuration: controller; nodes for clients; nodes for each other.
 EXPOSE 8000 8001-8004 9001-9004
