@@ -1,4 +1,4 @@
-import KVConfiguration
+package import KVConfiguration
 import KVController
 import KVControllerHTTP
 import KVHTTP
@@ -19,12 +19,14 @@ final class ControlPlane: Sendable {
     private let addressBook: ControllerAddressBook
     private let mayCreateCluster: Bool
     private let settings: ControllerSettings
+    private let host: (any NodeHost)?
     let rolloutGate: RolloutGate
     let hostNotes: HostNotes
     private let embeddedController = Mutex<EmbeddedController?>(nil)
 
     init(cluster: ClusterConfiguration, node: NodeConfiguration, hostNotes: HostNotes, host: (any NodeHost)?) throws {
         self.hostNotes = hostNotes
+        self.host = host
         var settings = ControllerSettings(cluster)
         settings.hasNoEarlierCluster = host?.hasNoEarlierCluster ?? false
         let peers = KnownPeers(dataDirectory: node.backend.path)
@@ -50,16 +52,17 @@ final class ControlPlane: Sendable {
 
     /// Creates the link that sends heartbeats to the active controller.
     /// - Parameter template: the link that is copied for each controller address.
-    func makeLink(_ template: HTTPControllerLink) -> any ControllerLink {
+    func makeLink(_ template: HTTPControllerLink, logger: Logger) -> any ControllerLink {
         let failover = FailoverControllerLink(addressBook: addressBook) { [self] address in
             var link = template
             link.address = address
             if address == addressBook.localAddress { link.localController = embeddedController.locked { $0 } }
             return link
         }
-        return ClusterBeacon(failover, expectsCluster: settings.expectsCluster) { [self] in
-            embeddedController.locked { $0 }
-        }
+        let controller: @Sendable () -> EmbeddedController? = { [self] in embeddedController.locked { $0 } }
+        let beacon = ClusterBeacon(failover, expectsCluster: settings.expectsCluster, embeddedController: controller)
+        guard !settings.expectsCluster else { return beacon }
+        return BootstrapLink(beacon, cluster: cluster, host: host, logger: logger, embeddedController: controller)
     }
 
     /// Connects to the node's system partition, and creates the embedded controller if the node has a control port.
@@ -75,6 +78,7 @@ final class ControlPlane: Sendable {
             system: runningNode.systemPartition,
             logger: logger, transferLeadership: runningNode.transferControllerLeadership)
         embeddedController.locked { $0 = controller }
+        guard host?.opensPorts != false else { return [PortlessController(controller: controller)] }
         let service = EmbeddedService(
             controller, addressBook: addressBook, settings: settings,
             localNode: NodeEndpoint(name: node.name, address: node.advertise.description),
@@ -98,6 +102,13 @@ final class ControlPlane: Sendable {
     /// partition.
     func flush() async { await embeddedController.locked { $0 }?.flush() }
 
+    /// Runs the embedded controller of a node that opens no ports.
+    private struct PortlessController: Service {
+        let controller: EmbeddedController
+
+        func run() async { await cancelWhenGracefulShutdown { await controller.run() } }
+    }
+
     /// Runs the embedded controller and its HTTP server. The server has its own event loop, so that the console and
     /// heartbeats do not compete with the node's core.
     private struct ControlPort: Service {
@@ -116,5 +127,5 @@ final class ControlPlane: Sendable {
 
 extension ClusterConfiguration {
     /// Whether `node` is the founder: the node that creates the cluster, if bootstrapping is allowed.
-    func isFounder(_ node: NodeConfiguration) -> Bool { controller == nil && nodes.first?.name == node.name }
+    package func isFounder(_ node: NodeConfiguration) -> Bool { controller == nil && nodes.first?.name == node.name }
 }

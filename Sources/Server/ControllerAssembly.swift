@@ -17,7 +17,6 @@ extension ControllerSettings {
             bootstrapWaitMilliseconds: cluster.bootstrapWait.milliseconds)
         allowsBootstrap = cluster.allowBootstrap
         isolatesZones = cluster.isolateZones
-        isNetworked = cluster.nodes.contains { !$0.advertise.isLoopback }
         usesTLS = cluster.securityDirectory != nil
         firstControlAddress = cluster.controlAddresses[0].description
         joinTemplate = JoinConfiguration.template(of: cluster)

@@ -49,6 +49,7 @@ package struct ControllerProcess {
     }
 
     private func serve(stopOnEndOfInput: Bool) async throws {
+        try UnexpandedPath.check(configuration.backend.path)
         let security = try ServerSecurity(directory: cluster.securityDirectory, name: "controller")
         let setup = BackendSetup(
             configuration: configuration.backend, factories: factories, partitions: cluster.partitions, logger: logger)
@@ -78,7 +79,6 @@ package struct ControllerProcess {
         let tokenSynchronizer = ControllerTokenSync(controller: controller, security: security, logger: logger)
         let notes = HostNotes(
             listening: [configuration.listen], advertised: [configuration.advertise],
-            paths: [configuration.backend.path, configuration.backend.library, cluster.securityDirectory],
             certificates: security.certificates,
             foreignFiles: ForeignFileNotes(setup: setup, changer: changer, directory: directory), logger: logger)
         try await ServerProcess.withEventLoops(ServerProcess.httpThreadCount) { loops in

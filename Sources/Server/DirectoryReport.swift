@@ -43,7 +43,7 @@ package struct DirectoryReport {
         let backends = controller + cluster.nodes.map { ($0.name, $0.backend) }
         let reports = backends.map { ($0.0, DirectoryReport(path: $0.1.path)) }
         let lines = reports.map { "  \($0): \($1.path) (\($1.state))" }
-        guard reports.allSatisfy({ $1.isNew }) else { return lines }
+        guard cluster.allowBootstrap, reports.allSatisfy({ $1.isNew }) else { return lines }
         // The absolute path reveals a start from the wrong working directory.
         let parents = Set(reports.map { parentDirectory(of: $1.path) })
         if parents.count == 1, let parent = parents.first { return ["creating a new, empty cluster in \(parent)"] }

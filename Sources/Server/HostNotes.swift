@@ -15,24 +15,18 @@ struct HostNotes: HeartbeatContributor {
     private let certificates: ClusterCertificates?
     private let advertisedHosts: [String]
     private let loopbackNote: String?
-    private let pathNotes: [String]
     private let foreignFiles: ForeignFileNotes
 
     /// Collects and logs the notes that are known at startup. Blocks on name resolution, as opening the listeners does.
-    /// - Parameter paths: the paths in the process's configuration.
     init(
-        listening: [NetworkAddress?], advertised: [NetworkAddress?], paths: [String?],
-        certificates: ClusterCertificates?,
+        listening: [NetworkAddress?], advertised: [NetworkAddress?], certificates: ClusterCertificates?,
         foreignFiles: ForeignFileNotes, logger: Logger
     ) {
         self.foreignFiles = foreignFiles
         self.certificates = certificates
         advertisedHosts = Set(advertised.compactMap { $0?.host }).sorted()
         loopbackNote = listening.compactMap(\.self).lazy.compactMap(Self.loopbackNote).first
-        pathNotes = paths.compactMap { $0.flatMap(ConfigurationWarnings.unexpanded) }.map {
-            "has a setting in which \($0)"
-        }
-        for note in [loopbackNote, certificateHostsNote].compactMap(\.self) + pathNotes {
+        for note in [loopbackNote, certificateHostsNote].compactMap(\.self) {
             logger.warning("this process \(note)")
         }
     }
@@ -40,7 +34,7 @@ struct HostNotes: HeartbeatContributor {
     /// The current notes. Each continues a sentence that begins with the process's name.
     var currentNotes: [String] {
         let notes: [String?] = [loopbackNote, certificates?.problem, certificateHostsNote, lostLogLinesNote]
-        return (notes.compactMap(\.self) + pathNotes + foreignFiles.notes()).map {
+        return (notes.compactMap(\.self) + foreignFiles.notes()).map {
             String(decoding: $0.utf8.prefix(Self.maximumNoteBytes), as: UTF8.self)
         }
     }

@@ -41,6 +41,7 @@ package struct NodeAssembly: Service {
     private let budget: ResourceBudget
     private var maximumWatches: Int { budget.maximumWatches(configured: configuration.limits.maxStreams) }
     private let arguments: [String]?
+    private var opensPorts: Bool { owner.hostApplication?.opensPorts ?? true }
 
     /// - Parameters:
     ///   - factories: the backends that the configuration may name.
@@ -66,6 +67,7 @@ package struct NodeAssembly: Service {
     /// cases: the controller has replaced the node, or its data is corrupt and the other replicas are complete.
     /// - Throws: `StorageError`, `HTTPServerError` or `PeerNetworkError` if the node cannot start or continue.
     package func run() async throws {
+        try UnexpandedPath.check(configuration.backend.path)
         while true {
             let security = try ServerSecurity(directory: cluster.securityDirectory, name: configuration.name)
             let replacement = BackendReplacement(
@@ -227,7 +229,8 @@ package struct NodeAssembly: Service {
             controller: controller, loop: loop, logger: logger
         ) { identity, onEvent in
             PeerNetwork(
-                identity: identity, listen: (configuration.peerListen.host, configuration.peerListen.port),
+                identity: identity,
+                listen: opensPorts ? (configuration.peerListen.host, configuration.peerListen.port) : nil,
                 group: loop, settings: linkSettings, certificates: security.certificates, logger: logger,
                 onEvent: onEvent)
         }
@@ -292,7 +295,7 @@ package struct NodeAssembly: Service {
         let http = HTTPControllerLink(
             scheme: security.scheme, address: cluster.controlAddresses[0].description, client: client,
             certificates: security.certificates)
-        return ContributingLink(link: controlPlane.makeLink(http), contributors: contributors)
+        return ContributingLink(link: controlPlane.makeLink(http, logger: logger), contributors: contributors)
     }
 
     private func makeHostNotes(_ security: ServerSecurity, _ storage: OpenedStorage) -> HostNotes {
@@ -300,7 +303,6 @@ package struct NodeAssembly: Service {
             listening: [configuration.listen, configuration.peerListen, configuration.control?.listen],
             advertised: [configuration.advertise, configuration.control?.advertise]
                 + configuration.redis.map(\.advertise),
-            paths: [configuration.backend.path, configuration.backend.library, cluster.securityDirectory],
             certificates: security.certificates, foreignFiles: storage.foreignFiles, logger: logger)
     }
 
@@ -325,16 +327,17 @@ package struct NodeAssembly: Service {
             node: node, maximumWatches: maximumWatches,
             maximumResponseBytes: budget.memory.responseBytes, maximumRedisValueLength: redisValueBytes,
             sampler: sampler, frontEndMetrics: frontEndMetrics(adding: redis.metrics), now: wallMilliseconds)
-        let http = makeHTTPServer(service, security, loops.http)
+        let http: NodeHTTPServer? = opensPorts ? makeHTTPServer(service, security, loops.http) : nil
         // Listeners stop in reverse order. The HTTP port must stop last, because the control port forwards key
         // operations to it.
-        var listeners: [any Service] = [http] + redis.listeners
+        var listeners: [any Service] = redis.listeners
+        if let http { listeners.insert(http, at: 0) }
         listeners += controlPlane.attach(node, security: security, budget: budget, logger: logger)
         let checks = HostChecks(
             corruptionReason: { backend.corruptionReason }, rolloutObstacle: { controlPlane.rolloutGate.obstacle })
         if let host = owner.hostApplication { listeners.append(host.makeListener(for: service, checks: checks)) }
         let leave: @Sendable () async -> Void = {
-            http.windDown()
+            http?.windDown()
             await controlPlane.flush()
             await node.leave()
         }

@@ -30,6 +30,12 @@ package protocol NodeHost: Sendable {
     /// `ControllerSettings.hasNoEarlierCluster`.
     var hasNoEarlierCluster: Bool { get }
 
+    /// Whether the node listens on its HTTP, peer and control ports. Without them, it must be its cluster's only node.
+    var opensPorts: Bool { get }
+
+    /// Returns whether the application has asked to create the cluster since the last call.
+    func takeBootstrapRequest() -> Bool
+
     /// The node's request to leave the cluster. It outlives the node's restarts.
     var departure: DepartureRequest { get }
 

@@ -24,6 +24,7 @@ package struct BackendCheck {
             text: text, source: source, overrides: overrides, knownBackends: knownBackends
         ) { draft in
             for server in [draft.controller].compactMap({ $0 }) + draft.nodes.map(\.server) {
+                check.checkDirectory(of: server)
                 check.check(server, allowsVolatile: draft.allowVolatileStorage?.value ?? true)
             }
             ConfigurationWarnings.check(draft, &check.warnings)
@@ -31,6 +32,20 @@ package struct BackendCheck {
         }
         let warnings = check.warnings.problems
         return (configuration, warnings.isEmpty ? nil : ConfigurationProblems(source: source, problems: warnings))
+    }
+
+    private mutating func checkDirectory(of server: ServerDraft) {
+        guard let path = server.backend.path, let problem = UnexpandedPath.problem(with: path.value) else { return }
+        report(problem, at: path, of: server)
+    }
+
+    /// Reports a problem that was found on this machine, and may not exist on the server's.
+    private mutating func report(_ message: String, at setting: Located<String>, of server: ServerDraft) {
+        if let address = server.advertise?.value, !isLocal(address) {
+            warnings.report(setting, "warning: run this check on \(address.host) too, because here: \(message)")
+        } else {
+            errors.report(setting, message)
+        }
     }
 
     private mutating func check(_ server: ServerDraft, allowsVolatile: Bool) {
@@ -44,12 +59,7 @@ package struct BackendCheck {
             description = try factory.describe(options)
         } catch {
             let message = error.message + (error.cause.isEmpty ? "" : " (\(error.cause))")
-            if let address = server.advertise?.value, !isLocal(address) {
-                warnings.report(
-                    backend.library ?? type, "warning: run this check on \(address.host) too, because here: \(message)")
-            } else {
-                errors.report(backend.library ?? type, message)
-            }
+            report(message, at: backend.library ?? type, of: server)
         }
         for (name, message) in factory.rejectedOptions(options, description) {
             errors.report("\(server.path).backend.options.\(name)", message, at: backend.optionOrigins[name])

@@ -17,11 +17,12 @@ extension ClusterConfiguration {
     private var clusterJSON: JSONNode.Value { clusterJSON(allowingBootstrap: allowBootstrap, limits: sharedLimits) }
 
     /// The `cluster` section, with the given values in place of the configured `allow_bootstrap` and `limits`.
-    func clusterJSON(allowingBootstrap allowBootstrap: Bool, limits: [String: Int]) -> JSONNode.Value {
+    /// - Parameter allowBootstrap: `nil` omits the setting.
+    func clusterJSON(allowingBootstrap allowBootstrap: Bool?, limits: [String: Int]) -> JSONNode.Value {
         let security = securityDirectory.map { [("security_folder", JSONNode.Value.string($0))] } ?? []
+        let bootstrap = allowBootstrap.map { [("allow_bootstrap", JSONNode.Value.boolean($0))] } ?? []
         // Omit newer settings that have their default values, because joining nodes inherit this object, and older
         // releases reject unknown keys.
-        let bootstrap: [(String, JSONNode.Value)] = allowBootstrap ? [] : [("allow_bootstrap", .boolean(false))]
         let isolation: [(String, JSONNode.Value)] = isolateZones ? [("isolate_zones", .boolean(true))] : []
         var optional: [(String, JSONNode.Value)] = security + bootstrap + isolation
         if timeoutScale != 1 { optional.append(("timeout_scale", .int(timeoutScale))) }

@@ -34,7 +34,7 @@ public struct ClusterConfiguration: Hashable, Sendable {
     public let allowVolatileStorage: Bool
     /// Whether a second replica confirms a key's version before a read or a condition relies on it.
     public let verifyReads: Bool
-    /// Whether processes without data may create a new cluster.
+    /// Whether processes without data may create a new cluster. Defaults to whether every address is on loopback.
     package let allowBootstrap: Bool
     /// Whether a partition may have at most one replica in each zone.
     package let isolateZones: Bool

@@ -125,6 +125,9 @@ extension ClusterDraft {
         var machine: String?
     }
 
+    /// Whether every address on which a process listens, or which it advertises, is on loopback.
+    var isOnLoopback: Bool { (listeners.map(\.address) + advertisedAddresses).allSatisfy(\.value.isLoopback) }
+
     private var servers: [ServerDraft] { [controller].compactMap { $0 } + nodes.map(\.server) }
 
     private var advertisedAddresses: [Located<NetworkAddress>] {

@@ -15,7 +15,8 @@ struct ClusterDraft {
     private(set) var allowVolatileStorage: Located<Bool>?
     private var timeoutScale: Located<Int>?
     private var verifyReads: Located<Bool>?
-    private var allowBootstrap: Located<Bool>?
+    /// `nil` if the setting is absent, because its default depends on the addresses.
+    private var allowBootstrap: Bool?
     private(set) var isolateZones: Located<Bool>?
     private(set) var hosts: [String]?
     private var allowedOrigins: [String]?
@@ -67,7 +68,7 @@ struct ClusterDraft {
     /// The validated configuration, or `nil` if any part is invalid.
     var configuration: ClusterConfiguration? {
         guard let name, let partitions, let policy, let heartbeat, let failAfter, let replaceAfter, let bootstrapWait,
-            let allowInsecureNetwork, let allowVolatileStorage, let verifyReads, let allowBootstrap, let isolateZones,
+            let allowInsecureNetwork, let allowVolatileStorage, let verifyReads, let isolateZones,
             let hosts, let allowedOrigins, let timeoutScale,
             hasEmbeddedController || controller?.controllerConfiguration != nil
         else { return nil }
@@ -79,7 +80,8 @@ struct ClusterDraft {
             bootstrapWait: .milliseconds(bootstrapWait.value), timeoutScale: timeoutScale.value,
             allowInsecureNetwork: allowInsecureNetwork.value,
             securityDirectory: securityDirectory?.value, allowVolatileStorage: allowVolatileStorage.value,
-            verifyReads: verifyReads.value, allowBootstrap: allowBootstrap.value, isolateZones: isolateZones.value,
+            verifyReads: verifyReads.value, allowBootstrap: allowBootstrap ?? isOnLoopback,
+            isolateZones: isolateZones.value,
             hosts: hosts, allowedOrigins: allowedOrigins, sharedLimits: sharedLimits,
             controller: controller?.controllerConfiguration, nodes: nodes)
     }
@@ -138,7 +140,9 @@ struct ClusterDraft {
         }
         allowVolatileStorage = fields.boolean("allow_volatile_storage", default: false, &problems)
         verifyReads = fields.boolean("verify_reads", default: true, &problems)
-        allowBootstrap = fields.boolean("allow_bootstrap", default: true, &problems)
+        if fields.jsonNode("allow_bootstrap") != nil {
+            allowBootstrap = fields.boolean("allow_bootstrap", default: false, &problems)?.value
+        }
         isolateZones = fields.boolean("isolate_zones", default: false, &problems)
         hosts = Self.readList("hosts", of: "a host name without a port, such as kv.example.com", fields, &problems) {
             NetworkAddress.isHostName($0) ? $0 : nil

@@ -26,7 +26,7 @@ extension JSONNode.Value {
 }
 
 /// The text as a JSON string literal, including the quotes.
-func jsonStringLiteral(_ text: String) -> String {
+package func jsonStringLiteral(_ text: String) -> String {
     var json = JSONWriter()
     json.string(text)
     // JSON allows a literal DEL, but it would be invisible in a terminal.

@@ -26,9 +26,8 @@ package struct JoinConfiguration {
     /// The text of a configuration template with the settings that joining nodes inherit. Backend options are omitted,
     /// because they can contain secrets.
     package static func template(of cluster: ClusterConfiguration) -> String {
-        // A joined node never creates a cluster, so it does not need `allow_bootstrap`. Passing `true`, the default,
-        // omits that key.
-        var template = JoinConfiguration(cluster: cluster.clusterJSON(allowingBootstrap: true, limits: [:]))
+        // A joined node never creates a cluster, so it does not need `allow_bootstrap`.
+        var template = JoinConfiguration(cluster: cluster.clusterJSON(allowingBootstrap: nil, limits: [:]))
         template.set(controller: cluster.controlAddresses[0].description, url: cluster.consoleURLs[0])
         let limits = cluster.nodes.map(\.limits)
         // The buffers must fit the highest request limits, which the joining node gets below.

@@ -33,8 +33,6 @@ public struct ControllerSettings: Hashable, Sendable {
     /// Whether the data directory is known to belong to an existing cluster. If so, not even `kv bootstrap` creates a
     /// new cluster.
     package var expectsCluster = false
-    /// Whether other machines can reach the nodes, which distinguishes a production cluster from a local one.
-    package var isNetworked = false
     /// Whether the cluster uses TLS, so that the URLs in the controller's advice to the operator start with `https`.
     package var usesTLS = false
     /// The `host:port` of the separate controller if there is one, and otherwise of the first node's control port.

@@ -12,18 +12,25 @@ package struct NodeDescription {
     let listenHost: String?
     let securityDirectory: String?
     let settings: [String: OptionValue]
+    /// Whether any argument asks for the node's HTTP, peer or control port. Those ports would let other users of the
+    /// machine bypass the data directory's permissions.
+    let opensPorts: Bool
 
+    /// - Parameter members: `nil` for a cluster of this node alone.
     package init(
-        name: String, backend: StoreNode.Backend, policy: ReplicationPolicy, members: [StoreNode.Member],
+        name: String, backend: StoreNode.Backend, policy: ReplicationPolicy, members: [StoreNode.Member]?,
         listenHost: String? = nil, securityDirectory: String? = nil, settings: [String: OptionValue]
     ) {
         self.name = name
         self.backend = backend
         self.policy = policy
-        self.members = members
+        self.members = members ?? [StoreNode.Member(name)]
         self.listenHost = listenHost
         self.securityDirectory = securityDirectory
         self.settings = settings
+        opensPorts =
+            members != nil || listenHost != nil || securityDirectory != nil
+            || ["listen", "peer_listen", "control_listen"].contains { settings[$0] != nil }
     }
 
     func makeConfiguration() throws(StoreNode.Failure) -> ComposedConfiguration {

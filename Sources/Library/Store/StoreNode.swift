@@ -15,8 +15,9 @@ public import ServiceLifecycle
 /// }
 /// ```
 ///
-/// It is the node that `kv node` runs, with its HTTP API, peer port and web console. Unlike `kv node`, it leaves
-/// SIGTERM, SIGINT, resource limits and the process's exit to your program. Several nodes can run in one process.
+/// It is the node that `kv node` runs. With `members`, it also has the HTTP API, peer port and web console. Unlike
+/// `kv node`, it leaves SIGTERM, SIGINT, resource limits and the process's exit to your program. Several nodes can run
+/// in one process.
 public final class StoreNode: Service {
     /// Why a node cannot be created, start or continue.
     public struct Failure: LocalizedError, CustomStringConvertible {
@@ -57,6 +58,8 @@ public final class StoreNode: Service {
 
     private let frontEnd: LocalFrontEnd
     private let runner: NodeRunner
+    /// Why this node cannot create its cluster; `nil` if it can.
+    private let bootstrapObstacle: String?
 
     /// Creates a node without a configuration file. The arguments are validated by the same rules as such a file. No
     /// port or directory is opened until the node runs.
@@ -66,7 +69,8 @@ public final class StoreNode: Service {
     ///   - policy: the number of replicas and the quorums. A cluster with fewer nodes than replicas has one replica per
     ///     node.
     ///   - members: all nodes, including this one, in the same order on every node. The first member creates the
-    ///     cluster. The default is only this node, on loopback with the default ports.
+    ///     cluster; see ``bootstrap()``. The default is only this node, which opens no port unless you give
+    ///     `listenHost`, `securityDirectory` or a setting with a listening address.
     ///   - listenHost: the local address to listen on, such as `0.0.0.0`. The default is the member's host.
     ///   - securityDirectory: the certificates and tokens from `kv security init`. It turns on TLS and authentication,
     ///     and is required for addresses other than loopback, unless you set `cluster.allow_insecure_network`.
@@ -81,7 +85,7 @@ public final class StoreNode: Service {
         logger: Logger = Logger(label: "kvstore")
     ) throws(Failure) {
         let description = NodeDescription(
-            name: name, backend: backend, policy: policy, members: members ?? [Member(name)], listenHost: listenHost,
+            name: name, backend: backend, policy: policy, members: members, listenHost: listenHost,
             securityDirectory: securityDirectory, settings: settings)
         try self.init(description, logger: logger)
     }
@@ -112,7 +116,7 @@ public final class StoreNode: Service {
         do { cluster = try composed.load(knownBackends: backends) } catch { throw NodeDescription.failure(error) }
         try self.init(
             description.name, in: cluster, text: composed.text, backends: backends,
-            hasNoEarlierCluster: hasNoEarlierCluster, logger: logger)
+            hasNoEarlierCluster: hasNoEarlierCluster, opensPorts: description.opensPorts, logger: logger)
     }
 
     /// Creates a node that a configuration file defines. It reads the file, and opens nothing else yet.
@@ -139,14 +143,19 @@ public final class StoreNode: Service {
 
     private init(
         _ name: String, in cluster: ClusterConfiguration, text: String, backends: [BackendFactory],
-        hasNoEarlierCluster: Bool = false, logger: Logger
+        hasNoEarlierCluster: Bool = false, opensPorts: Bool = true, logger: Logger
     ) throws(Failure) {
         guard let node = cluster.node(named: name) else { throw .unknownNode(name, among: cluster.nodes.map(\.name)) }
         var logger = logger
         logger[metadataKey: "kv.node"] = "\(name)"
         self.name = name
         configurationJSON = text
-        frontEnd = LocalFrontEnd(nodeName: name, hasNoEarlierCluster: hasNoEarlierCluster)
+        frontEnd = LocalFrontEnd(nodeName: name, hasNoEarlierCluster: hasNoEarlierCluster, opensPorts: opensPorts)
+        let remedy: String =
+            cluster.controller == nil
+            ? "only the first member can; call bootstrap() on \(cluster.nodes[0].name)"
+            : "it has a separate controller; run `kv bootstrap`"
+        bootstrapObstacle = cluster.isFounder(node) ? nil : "\(name) cannot create the cluster, because \(remedy)"
         store = StoreClient(LocalConnection(frontEnd: frontEnd, timeout: .seconds(10)))
         let assembly = NodeAssembly(
             cluster: cluster, configuration: node, owner: .hostApplication(frontEnd), logger: logger,
@@ -168,9 +177,23 @@ public final class StoreNode: Service {
     ///   ``health()`` reports.
     public func run() async throws(Failure) { try await runner.run() }
 
+    /// Lets this node create a new, empty cluster once all members are running, as `kv bootstrap` does.
+    ///
+    /// A cluster with an address beyond loopback needs this once. Make it a deliberate step, such as a command-line
+    /// flag: a program that calls it at every start creates an empty cluster when its disks are not mounted.
+    ///
+    /// The call returns immediately; ``waitUntilReady(within:)`` waits for the cluster. It applies to the node's
+    /// current run, or to the next if the node is not running. It has no effect if the cluster exists.
+    /// - Throws: ``Failure`` unless this node is the first member.
+    public func bootstrap() throws(Failure) {
+        if let bootstrapObstacle { throw Failure(bootstrapObstacle) }
+        frontEnd.requestBootstrap()
+    }
+
     /// Runs the node for the duration of `body`, in a program that has no `ServiceGroup`.
     ///
-    /// `body` starts when the node belongs to a cluster, which for a new cluster requires the other members.
+    /// `body` starts when the node belongs to a cluster, which for a new cluster requires the other members and,
+    /// beyond loopback, ``bootstrap()``.
     /// - Throws: the error of `body`, or that of ``run()``, which cancels `body`.
     public func withStore<Value: Sendable>(
         _ body: @escaping @Sendable (StoreClient) async throws -> Value

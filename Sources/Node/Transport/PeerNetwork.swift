@@ -17,16 +17,16 @@ public import NIOCore
 public final class PeerNetwork: PeerTransport {
     let hub: PeerHub
     private let linkState = SharedLinkState()
-    private let host: String
-    private let port: Int
+    private let address: (host: String, port: Int)?
 
     /// Creates the network without opening any socket. No peer is dialed or accepted while `identity` lacks a cluster
     /// or a node ID.
     /// - Parameters:
-    ///   - listen: the address at which peers reach this node; port 0 lets the system choose.
+    ///   - listen: the address at which peers reach this node; port 0 lets the system choose. With `nil`, the
+    ///     network neither listens nor connects.
     ///   - certificates: the certificates for mutual TLS; with `nil`, links are neither encrypted nor authenticated.
     public convenience init(
-        identity: NodeIdentity, listen: (host: String, port: Int), group: any EventLoopGroup,
+        identity: NodeIdentity, listen: (host: String, port: Int)?, group: any EventLoopGroup,
         settings: PeerNetworkSettings, certificates: ClusterCertificates? = nil, logger: Logger,
         onEvent: @escaping @Sendable (PeerEvent) -> Void
     ) {
@@ -37,12 +37,11 @@ public final class PeerNetwork: PeerTransport {
 
     /// - Parameter lookUp: resolves the host names of peers.
     init(
-        identity: NodeIdentity, listen: (host: String, port: Int), loop: any EventLoop,
+        identity: NodeIdentity, listen: (host: String, port: Int)?, loop: any EventLoop,
         settings: PeerNetworkSettings, certificates: ClusterCertificates?, lookUp: @escaping PeerResolver.LookUp,
         logger: Logger, onEvent: @escaping @Sendable (PeerEvent) -> Void
     ) {
-        host = listen.host
-        port = listen.port
+        address = listen
         hub = PeerHub(
             identity: identity, loop: loop, settings: settings, certificates: certificates, linkState: linkState,
             nameResolver: PeerResolver(loop: loop, lookUp: lookUp), logger: logger, onEvent: onEvent)
@@ -50,8 +49,9 @@ public final class PeerNetwork: PeerTransport {
 
     /// Starts listening and connecting to the peers. Set the peers first, because unknown peers are rejected and have
     /// to retry later.
-    /// - Returns: the port on which the node listens.
+    /// - Returns: the port on which the node listens; 0 if it has no address.
     public func start() async throws(PeerNetworkError) -> Int {
+        guard let (host, port) = address else { return 0 }
         do {
             return try await hub.loop.flatSubmit { [hub, host, port] in hub.listen(host: host, port: port) }.get()
         } catch let error as PeerNetworkError {

@@ -15,12 +15,7 @@ struct Bench: AsyncParsableCommand {
         subcommands: [BenchBackends.self, BenchCluster.self])
 
     static func write(_ content: Data, to file: String) throws {
-        try OutputLocation.check(file)
-        do {
-            try content.write(to: URL(filePath: file), options: .atomic)
-        } catch {
-            throw CommandFailure(.error, "cannot write \(file): \(error.reason)")
-        }
+        try UserFile.write(content, to: file, replacing: true)
     }
 }
 

@@ -6,7 +6,7 @@ import KVServer
 /// `kv bootstrap`
 struct BootstrapCluster: AsyncParsableCommand {
     static let configuration: CommandConfiguration = CommandConfiguration(
-        commandName: "bootstrap", abstract: "Create a cluster whose configuration sets allow_bootstrap to false.",
+        commandName: "bootstrap", abstract: "Create a new, empty cluster from nodes that are waiting for one.",
         discussion: """
             The URLs must include the control port of the first configured node, or a separate controller. That \
             process creates the cluster once the configured nodes are running, even if this command has given up by \

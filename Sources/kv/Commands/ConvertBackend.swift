@@ -3,6 +3,7 @@ import FoundationEssentials
 import Glibc
 import KVBackendBench
 import KVBackends
+import KVConfiguration
 import KVProtocols
 import KVServer
 import KVStorage
@@ -47,6 +48,7 @@ struct ConvertBackend: AsyncParsableCommand {
                 "--to and --from must be different directories, because the old data is kept until the copy is verified"
             )
         }
+        try UnexpandedPath.check(target.path)
         if access("\(target.path)/.kv", F_OK) != 0 { try DataDirectory.requireNotNested(target.path) }
         let options = try BackendOption.parse(option, plugin: plugin)
         let summary = try DirectoryOwner.creatingFiles(asOwnerOf: source.path) {

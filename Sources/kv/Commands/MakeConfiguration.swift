@@ -2,8 +2,8 @@ import ArgumentParser
 import FoundationEssentials
 import KVBackends
 import KVConfiguration
-import KVEssentials
 import KVProtocols
+import KVStorage
 
 /// `kv init`
 struct MakeConfiguration: AsyncParsableCommand {
@@ -13,7 +13,7 @@ struct MakeConfiguration: AsyncParsableCommand {
             By default, all nodes run on this machine. With --hosts, each host runs one node, and the cluster uses \
             TLS and authentication:
 
-              kv init --embedded-controller --manual-bootstrap --hosts 10.0.0.1 10.0.0.2 10.0.0.3
+              kv init --embedded-controller --hosts 10.0.0.1 10.0.0.2 10.0.0.3
             """)
 
     @Argument(help: "The file to write.", completion: .file(extensions: ["json"])) var file = "cluster.json"
@@ -35,8 +35,6 @@ struct MakeConfiguration: AsyncParsableCommand {
     var securityDir = "/etc/kv/security"
     @Flag(help: "Run the controller inside the nodes, with automatic failover. Recommended for production.")
     var embeddedController = false
-    @Flag(help: "With --hosts, let only `kv bootstrap` create the cluster. Recommended for production.")
-    var manualBootstrap = false
     @Option(
         help: """
             The number of partitions: a power of two, which cannot be changed later. With 1, a transaction may use \
@@ -57,7 +55,6 @@ struct MakeConfiguration: AsyncParsableCommand {
                 "--nodes and --hosts cannot be combined, because --hosts determines the nodes; use --nodes-per-host")
         }
         guard nodesPerHost == 1 || !hosts.isEmpty else { throw ValidationError("--nodes-per-host needs --hosts") }
-        guard !manualBootstrap || !hosts.isEmpty else { throw ValidationError("--manual-bootstrap needs --hosts") }
         guard 1...50 ~= nodesPerHost, 1...50 ~= nodeCount else {
             throw ValidationError("a cluster must have 1 to 50 nodes")
         }
@@ -78,19 +75,7 @@ struct MakeConfiguration: AsyncParsableCommand {
         // Never write a configuration that this binary would reject.
         let (cluster, warnings) = try BackendCheck.load(
             text: text, source: file, knownBackends: BackendRegistry.standard, isLocal: ThisMachine.hasAddress)
-        try OutputLocation.check(file)
-        do {
-            try Data(text.utf8).write(to: URL(fileURLWithPath: file), options: force ? .atomic : .withoutOverwriting)
-        } catch {
-            let exists = !force && FileManager.default.fileExists(atPath: file)
-            throw CommandFailure(
-                .error,
-                """
-                cannot write \(file): \
-                \(exists ? "it already exists; choose another name or pass --force" : error.reason)
-                """
-            )
-        }
+        try UserFile.write(Data(text.utf8), to: file, replacing: force)
         if let warnings { Output.note(warnings.description) }
         if isVolatile {
             Output.note("warning: the backend memory loses all data when the processes exit; use it only for tests")
@@ -102,8 +87,11 @@ struct MakeConfiguration: AsyncParsableCommand {
     private var isVolatile: Bool { backend == "memory" }
 
     /// The directory that contains the data directories. A local cluster uses a subdirectory of `data`, because the
-    /// built-in configuration of `kv up` uses `data` itself.
-    private var dataRoot: String { hosts.isEmpty ? "data/\(name)" : "/var/lib/kv" }
+    /// built-in configuration of `kv up` uses `data` itself. The path is absolute, so that the processes find their
+    /// data from any working directory.
+    private var dataRoot: String {
+        hosts.isEmpty ? DataDirectory.canonicalPath(of: ".") + "/data/\(name)" : "/var/lib/kv"
+    }
 
     private var nodeCount: Int { hosts.isEmpty ? nodes ?? 3 : hosts.count * nodesPerHost }
 
@@ -134,9 +122,7 @@ struct MakeConfiguration: AsyncParsableCommand {
             nodesPerHost == 1
             ? "" : "\nSet limits.memory_bytes on each node, because its default assumes a whole machine."
         let bootstrapStep: String =
-            manualBootstrap
-            ? "\nThen create the cluster, with KV_CA and KV_TOKEN set:\n  kv bootstrap --url \(cluster.consoleURLs[0])"
-            : ""
+            "\nThen create the cluster, with KV_CA and KV_TOKEN set:\n  kv bootstrap --url \(cluster.consoleURLs[0])"
         return "\(steps)\n\(controller)\(bootstrapStep)\(memoryHint)"
     }
 
@@ -153,7 +139,7 @@ struct MakeConfiguration: AsyncParsableCommand {
             return """
                 {\(nameField)
                       "listen": "\(host):\(port)",\(peerListen)\(controlListen)\(sharedHostFields)
-                      "backend": { "type": "\(backend)", "path": "\(dataRoot)/\(name)" }
+                      "backend": { "type": "\(backend)", "path": \(jsonStringLiteral("\(dataRoot)/\(name)")) }
                     }
                 """
         }
@@ -172,7 +158,7 @@ struct MakeConfiguration: AsyncParsableCommand {
         let security = hosts.isEmpty ? "" : ", \"security_folder\": \"\(securityDir)\""
         let volatile = isVolatile ? ", \"allow_volatile_storage\": true" : ""
         let isolation = nodesPerHost > 1 ? ", \"isolate_zones\": true" : ""
-        let bootstrap = manualBootstrap ? ", \"allow_bootstrap\": false" : ""
+        let bootstrap = hosts.isEmpty ? "" : ", \"allow_bootstrap\": false"
         let partitions: Int = partitions ?? (nodeCount <= 8 ? 64 : nodeCount <= 32 ? 256 : 512)
         return """
             {

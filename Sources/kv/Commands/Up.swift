@@ -32,6 +32,8 @@ struct Up: AsyncParsableCommand {
         let path = source.path(overrides)
         ProcessLimits.prepare()
         let backend = cluster.controller?.backend ?? cluster.nodes[0].backend
+        // The lock and the logs would create the parents of the data directories.
+        for backend in [backend] + cluster.nodes.map(\.backend) { try UnexpandedPath.check(backend.path) }
         let lock = try InstanceLock(path: ClusterSupervisor.siblingPath(backend.path, ".up"))
         defer { withExtendedLifetime(lock) {} }
         try await Up.requireFreePorts(of: cluster)

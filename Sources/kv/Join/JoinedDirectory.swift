@@ -54,6 +54,7 @@ struct JoinedDirectory {
 
     /// Creates the directory with mode 0700, which a node requires.
     func create() throws {
+        try UnexpandedPath.check(path)
         for directory in [path, "\(path)/.kv", files.path] { try SecurityDirectory(path: directory).create() }
         // Change the mode only if necessary, because the directory may be the root of a volume that another user owns.
         if try SystemDisk().permissions(ofDirectory: path) != 0o700 {

@@ -1,5 +1,6 @@
 import FoundationEssentials
 import KVBackends
+import KVConfiguration
 import KVProtocols
 import KVSecurity
 import KVServer
@@ -40,6 +41,7 @@ struct RejoiningDirectory {
     /// aside. The addresses are saved first, so that an interruption cannot leave an empty, unmarked directory.
     /// - Returns: the path to which the data was moved, if any.
     func markAsPartOfCluster(peers: [String], movingDataAside: Bool) throws -> String? {
+        try UnexpandedPath.check(path)
         // Create files as the owner of the nearest existing directory, because root may be preparing the directory for
         // a service account.
         var nearestExistingDirectory = URL(fileURLWithPath: path)

@@ -28,26 +28,25 @@ struct ConfigurationOptions: ParsableArguments {
     func path(_ overrides: Overrides) -> String? { config ?? overrides.file }
 
     /// Reads and validates the file, or the built-in configuration if no file was specified.
-    /// - Parameter warnsOfUnusedFile: whether to warn if `./cluster.json` exists but the built-in configuration is
-    ///   used.
-    /// - Throws: `ConfigurationProblems`, which lists all problems together.
-    func load(_ overrides: Overrides, warnsOfUnusedFile: Bool = true) throws(ConfigurationProblems)
-        -> ClusterConfiguration
-    {
-        let (text, source) = try read(overrides, warnsOfUnusedFile: warnsOfUnusedFile)
+    /// - Parameter ignoresLocalFile: whether to use the built-in configuration even beside a `cluster.json`.
+    /// - Throws: the error of `read`, or `ConfigurationProblems`, which lists all problems together.
+    func load(_ overrides: Overrides, ignoresLocalFile: Bool = false) throws -> ClusterConfiguration {
+        let (text, source) = try read(overrides, ignoresLocalFile: ignoresLocalFile)
         return try ClusterConfiguration.load(
             text: text, source: source, overrides: overrides, knownBackends: BackendRegistry.standard)
     }
 
     /// Returns the text of the file or of the built-in configuration, and the name by which messages refer to that
     /// source.
-    func read(
-        _ overrides: Overrides, warnsOfUnusedFile: Bool = true
-    ) throws(ConfigurationProblems) -> (text: String, source: String) {
+    /// - Throws: if no file was specified although `./cluster.json` exists. The built-in configuration has other data
+    ///   directories, so it would start an empty cluster.
+    func read(_ overrides: Overrides, ignoresLocalFile: Bool = false) throws -> (text: String, source: String) {
         guard let path = path(overrides) else {
-            if warnsOfUnusedFile, FileManager.default.fileExists(atPath: "cluster.json") {
-                Output.note(
-                    "warning: using the built-in configuration; to use ./cluster.json, add --config cluster.json")
+            guard ignoresLocalFile || !FileManager.default.fileExists(atPath: "cluster.json") else {
+                throw CommandFailure(
+                    .error,
+                    "no configuration was specified, but ./cluster.json exists; add --config cluster.json, or rename "
+                        + "that file to use the built-in configuration")
             }
             return (ClusterConfiguration.standardText, "(built-in configuration)")
         }
@@ -70,10 +69,10 @@ struct ServerOptions: ParsableArguments {
     @Flag(help: "Shut down gracefully when standard input closes. Used by `kv up`.")
     var stopOnEndOfInput = false
 
-    /// Loads the configuration. A process started by `kv up`, which sets `stopOnEndOfInput`, omits the warning about
-    /// using the built-in configuration, because `kv up` has already printed it.
-    func load(_ overrides: Overrides) throws(ConfigurationProblems) -> ClusterConfiguration {
-        try configuration.load(overrides, warnsOfUnusedFile: !stopOnEndOfInput)
+    /// Loads the configuration. A process started by `kv up`, which sets `stopOnEndOfInput`, must be able to restart
+    /// with the built-in configuration after a `cluster.json` has appeared.
+    func load(_ overrides: Overrides) throws -> ClusterConfiguration {
+        try configuration.load(overrides, ignoresLocalFile: stopOnEndOfInput)
     }
 
     func overrides() -> Overrides {

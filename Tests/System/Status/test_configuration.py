@@ -34,17 +34,17 @@ class ConfigurationTests(unittest.TestCase):
         self.content["nodes"][0] |= {"limits": {"max_value_bytes": "8MiB"}}
         self.content["nodes"][1]["backend"]["path"] = "~/kv"
         self.content["controller"]["backend"]["path"] = "${HOME}/kv"
+        for path in ("~/kv", "${HOME}/kv"):
+            pathlib.Path(self.folder, path).mkdir(0o700, parents=True)
         for text in self.restart():
             self.assertIn("max_value_bytes is 1048576 on worker2 but 8388608 on worker1", text)
-            self.assertIn('"~/kv" is used as written', text)
-            self.assertIn('"${HOME}/kv" is used as written', text)
         self.cluster.ask("/kv/small", method="PUT", document={"value": "kept"})
         self.cluster.kill()
         self.content["cluster"]["limits"] = self.content["nodes"][0].pop("limits")
         for name, server in (("worker2", self.content["nodes"][1]), ("controller", self.content["controller"])):
             pathlib.Path(self.folder, server["backend"]["path"]).rename(self.cluster.data(name))
             server["backend"]["path"] = self.cluster.data(name)
-        self.assertNotRegex("".join(self.restart()), "used as written|max_value_bytes")
+        self.assertNotRegex("".join(self.restart()), "max_value_bytes")
         for name in self.cluster.http:
             self.cluster.ask("/kv/large", name, "PUT", {"value": "x" * 4_000_000})
         self.assertEqual(self.cluster.ask("/kv/small")["value"], "kept")

@@ -23,6 +23,8 @@ def document(settings, http, peers, backends, data, extra=lambda name: {}):
     def server(name):
         return {"listen": host_port(http[name]), "backend": {"type": backends[name], "path": data(name)}} | extra(name)
 
+    if settings.get("allow_insecure_network") or any(not host.startswith("127.") for host, _ in http.values()):
+        settings = {"allow_bootstrap": True} | settings
     return {
         "cluster": {"name": "test", "partitions": 16, "replication": majority(3)} | settings,
         CONTROLLER: server(CONTROLLER),

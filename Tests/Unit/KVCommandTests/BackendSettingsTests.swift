@@ -1,4 +1,5 @@
 import ArgumentParser
+import Foundation
 import KVBackends
 import KVConfiguration
 import KVProtocols
@@ -57,8 +58,8 @@ import Testing
             text: MakeConfiguration.parse([]).configurationText, source: "test", knownBackends: BackendRegistry.standard
         )
         #expect(cluster.nodes.map(\.backend.type) == ["lmdb", "lmdb", "lmdb"])
-        #expect(cluster.nodes[0].backend.path == "data/demo/worker1")
-        #expect(cluster.controller?.backend.path == "data/demo/controller")
+        #expect(cluster.nodes[0].backend.path == FileManager.default.currentDirectoryPath + "/data/demo/worker1")
+        #expect(cluster.controller?.backend.path == FileManager.default.currentDirectoryPath + "/data/demo/controller")
     }
 
     @Test(arguments: ["lmdb", "sqlite", "file", "memory"])

@@ -20,6 +20,9 @@ import Testing
             knownBackends: BackendRegistry.standard)
         #expect(configuration.nodes.count == nodes)
         #expect(configuration.securityDirectory == security)
+        #expect(configuration.nodes.allSatisfy { $0.backend.path.hasPrefix("/") })
+        #expect(command.configurationText.contains(#""allow_bootstrap": false"#) == arguments.contains("--hosts"))
+        #expect(command.nextSteps(configuration).contains("kv bootstrap --url") == arguments.contains("--hosts"))
         let addresses = configuration.nodes.flatMap { ["\($0.listen)", "\($0.peerListen)"] }
         #expect(Set(addresses + configuration.controlAddresses.map(\.description)).count == 2 * nodes + 1)
     }

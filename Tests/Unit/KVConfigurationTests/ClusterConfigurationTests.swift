@@ -51,6 +51,20 @@ import Testing
         #expect(limits.journalSegmentBytes == 128 << 20)
     }
 
+    @Test(
+        arguments: [
+            (nil, true), ("nodes.0.listen", false), ("nodes.1.peer_listen", false), ("nodes.1.advertise", false),
+            ("nodes.0.peer_advertise", false), ("nodes.0.control_listen", false), ("controller.listen", false),
+        ] as [(String?, Bool)])
+    func `only a cluster on loopback is created automatically by default`(setting: String?, allows: Bool) throws {
+        let changes = [("cluster.allow_insecure_network", "true")] + (setting.map { [($0, #""10.0.0.1:7000""#)] } ?? [])
+        #expect(try Fixture.load(Fixture.changed(changes)).allowBootstrap == allows)
+        let opposite = try Fixture.load(Fixture.changed(changes + [("cluster.allow_bootstrap", "\(!allows)")]))
+        #expect(opposite.allowBootstrap == !allows)
+        #expect(try Fixture.load(opposite.json) == opposite)
+        #expect(!JoinConfiguration.template(of: opposite).contains("allow_bootstrap"))
+    }
+
     @Test func `every setting can be specified, and round-trips through printing`() throws {
         let text = try Fixture.changed([
             ("$schema", #""./cluster.schema.json""#),

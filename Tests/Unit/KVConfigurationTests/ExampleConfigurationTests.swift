@@ -56,6 +56,11 @@ import Testing
         #expect(cluster.nodes.allSatisfy { $0.backend.type == "file" && $0.backend.path == "/data" })
     }
 
+    @Test(arguments: ["docker.json", "docker-secure.json", "docker-ha.json"])
+    func `containers start with one command`(_ name: String) throws {
+        #expect(try load(name).allowBootstrap)
+    }
+
     @Test func `the built-in configuration is the lmdb example`() throws {
         #expect(try text("lmdb.json") == ClusterConfiguration.standardText)
     }

@@ -27,6 +27,7 @@ import UnixSignals
         let node = try StoreNode(
             name, backend: .lmdb("/var/lib/app/store"), policy: .standard, members: members,
             securityDirectory: "/etc/app/security", logger: logger)
+        if CommandLine.arguments.contains("--bootstrap") { try node.bootstrap() }
         try await ServiceGroup(services: [node, server], gracefulShutdownSignals: [.sigterm], logger: logger).run()
     }
 

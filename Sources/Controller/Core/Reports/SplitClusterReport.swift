@@ -1,7 +1,7 @@
 import KVDocuments
 import KVProtocols
 
-/// Reports that a recovery has split the cluster in two, or that a new, empty cluster could be created by accident.
+/// Reports that a recovery has split the cluster in two.
 struct SplitClusterReport {
     let view: ClusterView
     /// The names of the nodes that a recovery has split off from this cluster. See `ForeignProcesses.divergedNames`.
@@ -36,7 +36,7 @@ struct SplitClusterReport {
         }
     }
 
-    func notes() -> [String] { [awaitsChoice ? nil : divergenceNote, bootstrapNote].compactMap { $0 } }
+    func notes() -> [String] { awaitsChoice ? [] : [divergenceNote].compactMap { $0 } }
 
     private var divergenceNote: String? {
         guard !divergedNames.isEmpty else { return nil }
@@ -45,19 +45,5 @@ struct SplitClusterReport {
             "The cluster has two continuations: \(Advice.commaSeparated(divergedNames)) continued apart from \(members) "
             + "after a recovery. Both may have accepted writes"
             + (awaitsChoice ? ", and both keep their data until you choose one" : ". An operator has chosen \(members)")
-    }
-
-    private var bootstrapNote: String? {
-        guard view.clusterMap != nil, view.settings.isNetworked else { return nil }
-        // Skip the nodes without launch arguments. They are embedded in an application, and have no configuration file
-        // to edit.
-        let founder: NodeRecord? = view.state.members.first {
-            $0.launch?.mayCreateCluster == true && $0.launch?.arguments != nil
-        }
-        let controller: String? = view.settings.allowsBootstrap ? "the controller" : nil
-        return (view.settings.mode == .separate ? controller : founder?.name).map {
-            "If the data directories are lost or not mounted, \($0) can create a new, empty cluster. Set "
-                + "\"allow_bootstrap\": false in the cluster section of its configuration, and restart it"
-        }
     }
 }

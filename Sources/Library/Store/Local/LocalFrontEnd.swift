@@ -18,11 +18,13 @@ final class LocalFrontEnd: NodeHost {
     /// A hint that is appended to the node's `no_map` reason, which reports that the node has no cluster map. That
     /// reason alone does not help an application developer, who does not run a controller.
     private static let bootstrapHint =
-        "a new cluster needs all its nodes running, with the same members in the same order"
+        "a new cluster needs all its nodes running, with the same members in the same order, and a call of "
+        + "bootstrap() on the first unless cluster.allow_bootstrap is true"
 
     /// Whether it is certain that the nodes never belonged to an earlier cluster, so that creating the cluster need not
     /// wait for heartbeats from one.
     let hasNoEarlierCluster: Bool
+    let opensPorts: Bool
     /// The node's request to leave its cluster.
     let departure = DepartureRequest()
     /// Counts the running calls of `withLock` and `withSession`, for which a stopping node waits.
@@ -30,10 +32,12 @@ final class LocalFrontEnd: NodeHost {
     private let nodeName: String
     private let state = Mutex(State())
     private let isStopping = Atomic(false)
+    private let isBootstrapRequested = Atomic(false)
 
-    init(nodeName: String, hasNoEarlierCluster: Bool) {
+    init(nodeName: String, hasNoEarlierCluster: Bool, opensPorts: Bool) {
         self.nodeName = nodeName
         self.hasNoEarlierCluster = hasNoEarlierCluster
+        self.opensPorts = opensPorts
     }
 
     /// The listener of the node's current run; `nil` unless the node is serving.
@@ -46,6 +50,10 @@ final class LocalFrontEnd: NodeHost {
     }
 
     func reportStartDelayed(by condition: NodeCondition) { state.locked { $0.startupObstacle = condition } }
+
+    func requestBootstrap() { isBootstrapRequested.store(true, ordering: .relaxed) }
+
+    func takeBootstrapRequest() -> Bool { isBootstrapRequested.exchange(false, ordering: .relaxed) }
 
     /// Clears the state of the last run.
     func reset() {
