@@ -1,5 +1,6 @@
 internal import AsyncHTTPClient
 internal import FoundationEssentials
+internal import KVProtocols
 internal import KVSecurity
 internal import NIOCore
 internal import NIOHTTP1
@@ -16,13 +17,16 @@ package final class Transport: Sendable {
     private static let maximumConnectTimeout: Duration = .seconds(2)
 
     package let access: Access
+    private let writesInternalRecords: Bool
     private let pools: ConnectionPools
     private let abandonedRequests = AbandonedRequests()
 
     /// Creates a transport without connecting.
     /// - Parameter isTracingEnabled: whether requests create tracing spans, which cost time even without a tracer.
-    package init(_ access: Access, isTracingEnabled: Bool = true) {
+    /// - Parameter writesInternalRecords: whether requests may write the internal records of Redis databases.
+    package init(_ access: Access, isTracingEnabled: Bool = true, writesInternalRecords: Bool = false) {
         self.access = access
+        self.writesInternalRecords = writesInternalRecords
         pools = ConnectionPools(tlsSettings: access.tlsSettings, isTracingEnabled: isTracingEnabled)
     }
 
@@ -133,10 +137,11 @@ package final class Transport: Sendable {
         case response(ServerResponse)
     }
 
-    /// Returns `headers` with the cluster's token added, if there is one.
+    /// Returns `headers` with the cluster's token, if there is one, and the mark for internal records.
     private func authorizedHeaders(_ headers: [(String, String)]) -> HTTPHeaders {
         var fields = HTTPHeaders(headers)
         if let token = access.token { fields.add(name: "authorization", value: "Bearer \(token)") }
+        if writesInternalRecords { fields.add(name: RedisRecordName.writeHeader, value: "true") }
         return fields
     }
 }

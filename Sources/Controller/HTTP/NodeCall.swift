@@ -48,7 +48,7 @@ struct NodeCall: Sendable {
         client = request.streamClient
         // The token is forwarded for the node to check, because only the node knows which keys are requested.
         let forwardedHeaders: [HTTPField.Name] = [
-            .authorization, .contentType, .accept, .ifMatch, .ifNoneMatch, .lastEventID,
+            .authorization, .contentType, .accept, .ifMatch, .ifNoneMatch, .lastEventID, .kvInternal,
         ]
         headerFields =
             forwardedHeaders.compactMap { name in request.headers[name].map { (name: name.rawName, value: $0) } }

@@ -210,6 +210,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
         }
         head.grant = grant
         head.grant.address = remoteHost
+        if let mark = head.internalMark { head.grant.writesInternalRecords = mark == "true" }
         if let claimed = head.forwardedClient, AuditedRequest.isAddress(claimed), mayForward {
             head.grant.address = claimed
         }

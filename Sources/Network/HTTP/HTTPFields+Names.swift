@@ -1,4 +1,5 @@
 package import HTTPTypes
+internal import KVProtocols
 
 extension HTTPField.Name {
     /// The node that sent the response.
@@ -9,6 +10,8 @@ extension HTTPField.Name {
     package static let kvExpiresAt = literal("KV-Expires-At")
     /// The ID of the cluster that a request is intended for.
     static let kvClusterID = literal("KV-Cluster-ID")
+    /// Marks a request that may write the internal records of Redis databases.
+    package static let kvInternal = literal(RedisRecordName.writeHeader)
     package static let requestID = literal("X-Request-Id")
     package static let lastEventID = literal("Last-Event-ID")
     static let frameOptions = literal("X-Frame-Options")

@@ -180,6 +180,7 @@ private struct HeadReader {
             isFastPathEligible = false
         case 13 where equalsIgnoringCase(name, "if-none-match"): storeOnce(value, &head.ifNoneMatch)
         case 13 where equalsIgnoringCase(name, "authorization"): storeOnce(value, &head.authorization)
+        case 13 where equalsIgnoringCase(name, "x-kv-internal"): storeOnce(value, &head.internalMark)
         case 13 where equalsIgnoringCase(name, "kv-cluster-id"):
             let id = ClusterGuard.parse(bytes[value])
             if id == nil || head.clusterID != nil { isFastPathEligible = false }

@@ -21,6 +21,8 @@ package struct RequestHead: Sendable {
     var clusterID: UInt64?
     /// The field `AuditedRequest.clientHeader`. Only `parse` sets it.
     var forwardedClient: String?
+    /// The `X-KV-Internal` field. Only `parse` sets it.
+    var internalMark: String?
     /// The sender's permissions.
     package internal(set) var grant = Grant.nothing
     /// Whether the client sent `Connection: close`. Only `parse` sets it.

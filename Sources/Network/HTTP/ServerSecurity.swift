@@ -48,6 +48,7 @@ public struct ServerSecurity: Sendable {
             grant = try await self.grant(request.headers[.authorization], access, channel)
             try required.check(grant, request.method)
         }
+        grant.writesInternalRecords = request.headers[.kvInternal] == "true"
         grant.address = channel.remoteAddress?.ipAddress ?? ""
         if let claimed = request.headers.first(where: { $0.name.canonicalName == AuditedRequest.clientHeader })?.value,
             AuditedRequest.isAddress(claimed),

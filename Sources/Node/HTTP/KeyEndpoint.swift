@@ -28,17 +28,15 @@ struct KeyEndpoint {
         }
         var body = ByteBuffer()
         if let limit = keyRequest.bodyLimit(bodyLimits) { body = try await request.body.collect(upTo: limit) }
-        let (parsedRequest, operation, keepsExpiry) = try await WorkOffloading.run(bytes: body.readableBytes) {
-            var parsedRequest: KeyRequest = keyRequest
-            let (operation, keepsExpiry) = try parsedRequest.parseOperation(body)
-            return (parsedRequest, operation, keepsExpiry)
+        let (operation, keepsExpiry) = try await WorkOffloading.run(bytes: body.readableBytes) {
+            try keyRequest.parseOperation(body)
         }
         let (result, path) = try await service.execute(
             operation, keepsExpiry: keepsExpiry, allowsAnyExpiry: keyRequest.expiresAt != nil,
             isTraced: keyRequest.isTraced,
             timeout: keyRequest.timeout, as: request.grant, lease: request.responseLease)
         return try await WorkOffloading.run(bytes: result.outcome.valueBytes) {
-            try parsedRequest.prepareResponse(of: result, to: operation, path: path, by: service.name).response
+            try keyRequest.prepareResponse(of: result, to: operation, path: path, by: service.name).response
         }
     }
 }

@@ -28,7 +28,7 @@ struct KeyFastPath: FastPath {
         completion: @escaping @Sendable (PreparedResponse) -> Void
     ) {
         do throws(Problem) {
-            var request = try KeyRequest(head, service: service)
+            let request = try KeyRequest(head, service: service)
             if let limit = request.bodyLimit(bodyLimits), body.readableBytes > limit {
                 throw .bodyTooLarge(limit: limit)
             }
@@ -64,6 +64,12 @@ private struct Responder: ResultReceiver {
         // Small responses are most of the traffic, so they are encoded here without allocating a closure.
         guard result.outcome.valueBytes >= WorkOffloading.minimumBytes else { return respond(result, lease: lease) }
         WorkOffloading.start(bytes: result.outcome.valueBytes) { respond(result, lease: lease) }
+    }
+
+    func receive(_ error: ServiceError) {
+        var response: PreparedResponse = Problem(error).preparedResponse(requestID: requestID)
+        response.servedBy = service.name
+        completion(response)
     }
 
     private func respond(_ result: OperationResult, lease: MemoryLease?) {

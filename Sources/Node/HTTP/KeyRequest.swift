@@ -10,8 +10,8 @@ internal import NIOCore
 struct KeyRequest {
     private static let pathPrefix: StaticString = "/kv/"
     private static let incrementSuffix: StaticString = "/increment"
-    /// As milliseconds, these times are in the early 1970s. As seconds, they are from 2001 on.
-    private static let plausibleOnlyAsSeconds: Range<UInt64> = 1_000_000_000..<100_000_000_000
+    /// As milliseconds, lower numbers are times before 1974, so they can only be meant as seconds or as a duration.
+    private static let earliestExpiry: UInt64 = 100_000_000_000
 
     private enum Verb {
         case get, put, delete, increment
@@ -33,8 +33,6 @@ struct KeyRequest {
     let isTraced: Bool
     /// The expiry time that a put specifies instead of a TTL, in milliseconds since 1970.
     let expiresAt: UInt64?
-    /// Whether `parseOperation` has found a raw body that was probably meant as a JSON document.
-    private(set) var storesEnvelope: Bool = false
     private let verb: Verb
     private var keepsExpiry: Bool = false
     private let ttl: [UInt8]?
@@ -86,12 +84,12 @@ struct KeyRequest {
         isTraced = try query.boolean("trace") ?? false
         if try query.boolean("raw") == true { accept = "application/octet-stream" }
         ttl = query.bytes("ttl")
-        expiresAt = try query.integer("expires_at", in: 1...Int.max).map { UInt64($0) }
-        if let expiresAt, KeyRequest.plausibleOnlyAsSeconds.contains(expiresAt) {
+        expiresAt = try query.integer("expires_at", in: 0...Int.max).map { UInt64($0) }
+        if let expiresAt, expiresAt < KeyRequest.earliestExpiry {
             throw .badRequest(
                 "bad_parameter",
-                "expires_at is in milliseconds, but \(expiresAt) looks like seconds, and would delete the key; send "
-                    + "\(expiresAt)000")
+                "expires_at is in milliseconds since 1970, so \(expiresAt) would delete the key; "
+                    + KeyRequest.advice(forEarlyExpiry: expiresAt))
         }
         if expiresAt != nil, ttl != nil || ValueBody.isJSON(mediaType) {
             throw .badRequest(
@@ -103,6 +101,14 @@ struct KeyRequest {
                 "bad_parameter",
                 "the keep_ttl parameter cannot be combined with ttl, expires_at or a JSON body" + KeyRequest.rawBodyHint
             )
+        }
+    }
+
+    private static func advice(forEarlyExpiry number: UInt64) -> String {
+        switch number {
+        case 0: "omit it for a value that does not expire"
+        case ..<1_000_000_000: "for a duration in seconds, send ttl=\(number)"
+        default: "for a time in seconds, send \(number)000"
         }
     }
 
@@ -139,14 +145,13 @@ struct KeyRequest {
 
     /// Parses the body. Returns the operation, and whether its value keeps the previous value's expiry.
     /// - Throws: 400 or 415 for an invalid body or condition.
-    mutating func parseOperation(_ body: ByteBuffer) throws(Problem) -> (operation: Operation, keepsExpiry: Bool) {
+    func parseOperation(_ body: ByteBuffer) throws(Problem) -> (operation: Operation, keepsExpiry: Bool) {
         switch verb {
         case .get: return (.get(key), false)
         case .delete: return (.delete(key, try Condition(ifMatch: ifMatch, ifNoneMatch: ifNoneMatch)), false)
         case .put:
             let condition = try Condition(ifMatch: ifMatch, ifNoneMatch: ifNoneMatch)
             let body = try ValueBody(body, type: mediaType, queryTTL: ttl)
-            storesEnvelope = body.isEnvelope
             let expiry: UInt64 = expiresAt ?? TimeToLive.expiry(body.ttl)
             return (.put(key, value: body.value, expiresAt: expiry, condition), keepsExpiry || body.keepsExpiry)
         case .increment: return (try parseIncrement(body), false)

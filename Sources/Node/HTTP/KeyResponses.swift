@@ -27,9 +27,6 @@ extension KeyRequest {
                 var response = PreparedResponse(status, version: version, leader: result.leader, contentType: .json)
                 response.body = successBody(version, acks: acks, required: required, value: value) { json in
                     if isTraced { json.writeTraceField(path, entryNode: node, leader: result.leader) }
-                    guard storesEnvelope else { return }
-                    json.name("warning")
-                    json.string(ValueBody.envelopeWarning)
                 }
                 return response
             }

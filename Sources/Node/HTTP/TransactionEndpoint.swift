@@ -60,7 +60,12 @@ struct TransactionEndpoint: FastPath {
             let timeout = try query.timeout()
             let parsedBody = try TransactionBody(body, bodyLimits)
             let transaction = parsedBody.transaction
-            let finish = { @Sendable (outcome: Outcome) in
+            let finish = { @Sendable (result: Result<Outcome, ServiceError>) in
+                let outcome: Outcome
+                switch result {
+                case .success(let value): outcome = value
+                case .failure(let error): return completion(.failure(Problem(error)))
+                }
                 WorkOffloading.start(bytes: outcome.valueBytes) {
                     completion(
                         Result { () throws(Problem) -> PreparedResponse in

@@ -11,13 +11,6 @@ struct ValueBody {
     var ttl: Double?
     /// Whether the value keeps the previous value's expiry.
     var keepsExpiry = false
-    /// Whether a text body, which is stored unchanged, has the fields of a JSON body.
-    private(set) var isEnvelope: Bool = false
-
-    static let envelopeWarning: String = """
-        the whole body was stored as the value, and its fields had no effect. Send Content-Type: application/json to \
-        apply them, or application/octet-stream to store such text without this warning
-        """
 
     /// Whether a body of this media type is a JSON document that describes the value. Any other body is the value
     /// itself. `application/x-www-form-urlencoded` is treated as JSON, because it is curl's default.
@@ -41,11 +34,9 @@ struct ValueBody {
             }
             self = try ValueBody.parse(body)
         } else {
-            if type == nil { try ValueBody.rejectUntypedJSON(in: body) }
+            try ValueBody.rejectAmbiguous(body, type: type)
             value = Array(body.readableBytesView)
             if let queryTTL { ttl = try ValueBody.parseTTL(queryTTL) }
-            // `fetch` sends a string as text/plain.
-            isEnvelope = (type == nil || type == "text/plain") && ValueBody.hasOnlyEnvelopeFields(body)
         }
     }
 
@@ -63,15 +54,23 @@ struct ValueBody {
         return hasValue == true
     }
 
-    /// Rejects a body that looks like a JSON document with a `value` field. Call this for a request without a content
-    /// type: many HTTP libraries send none by default, and storing the document's text is never intended.
-    private static func rejectUntypedJSON(in body: ByteBuffer) throws(Problem) {
-        guard body.readableBytesView.first(where: { $0 > 0x20 }) == UInt8(ascii: "{") else { return }
-        do { _ = try parse(body) } catch { return }
-        throw Problem(
-            .unsupportedMediaType, "missing_type",
-            "Content-Type is missing, and the body looks like a JSON document with a value. Send Content-Type: application/json to store that value, or "
-                + "application/octet-stream to store the body unchanged", outcome: .notApplied)
+    /// Rejects a raw body that was probably not meant as the value. Many HTTP libraries send no content type by
+    /// default, and `fetch` sends a string as `text/plain`.
+    private static func rejectAmbiguous(_ body: ByteBuffer, type: String?) throws(Problem) {
+        let detail: String
+        if type == nil, body.readableBytes == 0 {
+            detail =
+                "the request has neither a body nor a Content-Type, and would erase the value. To store an empty value, "
+                + "send Content-Type: application/octet-stream. To change only the TTL, send {\"ttl\":SECONDS} to PUT "
+                + "/ttl/KEY"
+        } else if type?.utf8.starts(with: "text/".utf8) != false, hasOnlyEnvelopeFields(body) {
+            detail =
+                "the body looks like a JSON document with a value, but is not sent as JSON. Send Content-Type: "
+                + "application/json to apply its fields, or application/octet-stream to store the body unchanged"
+        } else {
+            return
+        }
+        throw Problem(.unsupportedMediaType, "missing_type", detail, outcome: .notApplied)
     }
 
     private init(value: [UInt8], ttl: Double?, keepsExpiry: Bool) {
@@ -102,7 +101,8 @@ struct ValueBody {
             }
         } catch {
             throw .malformedJSON(
-                error, hint: "send {\"value\":\"…\"}, or store the body unchanged with Content-Type: text/plain")
+                error,
+                hint: "send {\"value\":\"…\"}, or store the body unchanged with Content-Type: application/octet-stream")
         }
     }
 

@@ -16,6 +16,7 @@ final class RequestRules: Sendable {
 
     let valueLimits: ValueLimits
     let sampler: RequestSampler
+    let internalRecords: InternalRecordRule
     private let node: any NodeService
     private let now: @Sendable () -> UInt64
 
@@ -26,6 +27,7 @@ final class RequestRules: Sendable {
         self.sampler = sampler
         self.node = node
         self.now = now
+        internalRecords = InternalRecordRule(node: node)
         valueLimits = ValueLimits(ordinary: node.maximumValueLength, redis: maximumRedisValueLength)
     }
 
@@ -124,6 +126,7 @@ final class RequestRules: Sendable {
         case .get(let key): try authorize(key.bytes, grant)
         case .put(let key, _, _, _), .delete(let key, _), .increment(let key, _, _):
             try authorize(key.bytes, isWrite: true, grant)
+            try internalRecords.checkName(of: key, grant)
         case .transaction, .barrier:
             throw ServiceError(.badParameter, "the operation must be a get, put, delete or increment")
         }

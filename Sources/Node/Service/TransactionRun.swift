@@ -20,7 +20,7 @@ struct TransactionRun: Sendable {
     let lease: MemoryLease
     /// The worst-case ratio of a value's encoded length to its raw length.
     let encodingExpansion: Int
-    let completion: @Sendable (Outcome) -> Void
+    let completion: @Sendable (Result<Outcome, ServiceError>) -> Void
 
     /// Submits the transaction. `completion` receives the outcome.
     /// - Parameter timeout: in milliseconds, for all attempts together.
@@ -33,27 +33,29 @@ struct TransactionRun: Sendable {
             }
             // Older nodes cannot parse a read limit, so nothing is reserved in advance, and the response counts against
             // the budget only once it has arrived.
-            if !lease.hasSpace() { return completion(.rejected(.overloaded)) }
+            if !lease.hasSpace() { return finish(.rejected(.overloaded)) }
         }
         node.submit(operation, timeoutMilliseconds: timeout) { result in
-            completion(
+            finish(
                 isWrite || lease.reserveMore(result.outcome.valueBytes) ? result.outcome : .rejected(.overloaded))
         }
     }
+
+    private func finish(_ outcome: Outcome) { completion(.success(outcome)) }
 
     private func attempt(_ limits: ArraySlice<UInt32>, timeout: Int) {
         let bytes =
             limits.first.map { Int($0) }
             ?? max(Transaction.maximumReadBytes, valueLimits.limit(forAnyOf: transaction.keys))
         lease.forceResize(to: 0)
-        guard lease.reserveMore(bytes * encodingExpansion) else { return completion(.rejected(.overloaded)) }
+        guard lease.reserveMore(bytes * encodingExpansion) else { return finish(.rejected(.overloaded)) }
         var limited = transaction
         limited.readLimit = limits.first
         let startedAt = ContinuousClock.now
         node.submit(.transaction(limited), timeoutMilliseconds: timeout) { result in
-            guard case .rejected(.tooLarge) = result.outcome, !limits.isEmpty else { return completion(result.outcome) }
+            guard case .rejected(.tooLarge) = result.outcome, !limits.isEmpty else { return finish(result.outcome) }
             let remainingMilliseconds = timeout - Int((ContinuousClock.now - startedAt) / .milliseconds(1))
-            guard remainingMilliseconds > 0 else { return completion(.rejected(.timeout)) }
+            guard remainingMilliseconds > 0 else { return finish(.rejected(.timeout)) }
             attempt(limits.dropFirst(), timeout: remainingMilliseconds)
         }
     }

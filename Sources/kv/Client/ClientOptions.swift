@@ -26,14 +26,13 @@ struct TargetOptions: ParsableArguments {
 
     @Option(
         name: .customLong("timeout"),
-        help: ArgumentHelp(
-            "The request timeout. For example 500ms or 10s; a bare number is in milliseconds. (default: 5s)",
-            valueName: "duration"))
+        help: ArgumentHelp("The request timeout, such as 500ms or 10s. (default: 5s)", valueName: "duration"))
     var requestedTimeout: DurationArgument<Milliseconds>?
 
     var timeoutMilliseconds: Int { requestedTimeout?.milliseconds ?? 5_000 }
 
     func validate() throws {
+        try requestedTimeout?.rejectAmbiguousTimeout()
         guard 1...60_000 ~= timeoutMilliseconds else { throw ValidationError("--timeout must be between 1ms and 60s") }
         guard (urls?.count ?? 0) <= Self.maximumEndpoints else {
             throw ValidationError("--url and KV_URL accept at most \(Self.maximumEndpoints) endpoints")
@@ -50,10 +49,17 @@ struct TargetOptions: ParsableArguments {
     }
 
     /// A client for key operations, optionally directed at one node.
-    func client(node: String? = nil) -> CommandClient { client(to: node.map { .node($0) } ?? .anyServer) }
+    /// - Parameter writesInternalRecords: whether servers let the client write the internal records of Redis databases.
+    func client(node: String? = nil, writesInternalRecords: Bool = false) -> CommandClient {
+        let servers: [Endpoint] = endpoints.map {
+            writesInternalRecords
+                ? Endpoint(url: $0.url, timeout: $0.timeout, transport: ClientSecurity.transportForInternalRecords) : $0
+        }
+        return CommandClient(servers, to: node.map { .node($0) } ?? .anyServer, areDefaults: urls == nil)
+    }
 
     /// A client for requests that only the controller handles.
-    func controllerClient() -> CommandClient { client(to: .controller) }
+    func controllerClient() -> CommandClient { CommandClient(endpoints, to: .controller, areDefaults: urls == nil) }
 
     /// One controller client for each endpoint that the user specified.
     func controllerClients() -> [CommandClient] {
@@ -72,10 +78,6 @@ struct TargetOptions: ParsableArguments {
         // local cluster has no tokens anyway.
         let triesNodes = Self.environmentVariable("KV_TOKEN") == nil
         return (urls ?? [Self.defaultURL] + (triesNodes ? Self.defaultNodeURLs : [])).map(endpoint)
-    }
-
-    private func client(to destination: EndpointProbe.Destination) -> CommandClient {
-        CommandClient(endpoints, to: destination, areDefaults: urls == nil)
     }
 
     /// Returns an environment variable, or `nil` if it is unset or empty. Avoids `ProcessInfo`, which converts the

@@ -13,5 +13,12 @@ struct PrefixOptions: ParsableArguments {
 
     func validate() throws {
         guard named == nil || positional == nil else { throw ValidationError("specify only one prefix") }
+        try Self.rejectEmpty(prefix)
+    }
+
+    /// Keeps an unset variable in a script from widening a command to all keys.
+    static func rejectEmpty(_ prefix: String?, advice: String = "omit it to include every key") throws {
+        guard prefix == "" else { return }
+        throw ValidationError("the prefix is empty, possibly because a variable is unset; \(advice)")
     }
 }

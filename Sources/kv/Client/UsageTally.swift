@@ -43,9 +43,15 @@ struct UsageTally {
     }
 
     mutating func add(key: String, size: Int) {
-        let name = Array(key.utf8)
-        (total.keys, total.bytes) = (total.keys + 1, total.bytes &+ name.count &+ size)
         Self.keep(Value(key: key, size: size), in: &values, limit: limit, by: \.size)
+        add(Array(key.utf8), keys: 1, size: size)
+    }
+
+    /// Adds the bytes of a record that does not count as a key.
+    mutating func addOverhead(key: String, size: Int) { add(Array(key.utf8), keys: 0, size: size) }
+
+    private mutating func add(_ name: [UInt8], keys: Int, size: Int) {
+        (total.keys, total.bytes) = (total.keys + keys, total.bytes &+ name.count &+ size)
         let candidates = delimiters.compactMap {
             Key(unchecked: name).group(delimiter: $0, prefixLength: total.prefix.utf8.count)
         }
@@ -54,7 +60,7 @@ struct UsageTally {
             finishGroup()
             current = (prefix, Group(prefix: String(decoding: prefix, as: UTF8.self)))
         }
-        current?.group.keys += 1
+        current?.group.keys += keys
         current?.group.bytes &+= name.count &+ size
     }
 

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Glibc
+import KVController
 
 /// The source of the value for `kv put`.
 enum ValueSource: Hashable {
@@ -10,17 +11,24 @@ enum ValueSource: Hashable {
     /// The longest value that any server accepts.
     static let maximumLength = 64 << 20
 
-    /// Parses the command-line argument: `-` means standard input, `@file` means a file, and anything else is the value
-    /// itself.
-    init(_ argument: String) {
-        if argument == "-" {
-            self = .standardInput
-        } else if argument.hasPrefix("@"), argument.count > 1 {
-            self = .file(String(argument.dropFirst()))
-        } else {
-            self = .text(argument)
+    /// Parses the command-line argument: `-` means standard input, and anything else is the value itself.
+    /// - Throws: `ValidationError` if it starts with `@`, which names a file in tools such as curl.
+    init(_ argument: String) throws {
+        guard argument.utf8.first == UInt8(ascii: "@") else {
+            self = argument == "-" ? .standardInput : .text(argument)
+            return
         }
+        let path: String = String(decoding: argument.utf8.dropFirst(), as: UTF8.self)
+        throw ValidationError(
+            """
+            a value that starts with @ could mean a file or text. Pass it on standard input:
+              the file:  kv put KEY < \(path.isEmpty ? "FILE" : Wording.shellQuoted(path))
+              the text:  printf %s \(Wording.shellQuoted(argument)) | kv put KEY
+            """)
     }
+
+    /// The file at `path`, or standard input for `-`.
+    init(path: String) { self = path == "-" ? .standardInput : .file(path) }
 
     /// Blocks until the whole value has been read.
     /// - Throws: `CommandFailure` if the value cannot be read, or is longer than any server accepts.
@@ -29,15 +37,9 @@ enum ValueSource: Hashable {
         case .text(let text): return RawArguments.bytes(of: text)
         case .standardInput: return try ValueSource.read(STDIN_FILENO, "standard input")
         case .file(let path):
-            let name = RawArguments.bytes(of: "@" + path).dropFirst().map { CChar(bitPattern: $0) } + [0]
-            let descriptor = open(name, O_RDONLY | O_CLOEXEC)
+            let descriptor = open(path, O_RDONLY | O_CLOEXEC)
             guard descriptor >= 0 else {
-                throw CommandFailure(
-                    .error,
-                    """
-                    cannot open \(path): \(String(cString: strerror(errno))). To store a value that begins \
-                    with @, pass it on standard input: printf %s '@\(path)' | kv put KEY
-                    """)
+                throw CommandFailure(.error, "cannot open \(path): \(String(cString: strerror(errno)))")
             }
             defer { close(descriptor) }
             return try ValueSource.read(descriptor, path)

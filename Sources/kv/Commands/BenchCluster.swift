@@ -46,13 +46,19 @@ struct BenchCluster: AsyncParsableCommand {
     @Option(help: .duration("The length of the warm-up.")) var warmUp = DurationArgument<Seconds>(seconds: 3)
     @Option(name: [.customLong("duration"), .long], help: .duration("The length of the measurement.")) var seconds =
         DurationArgument<Seconds>(seconds: 10)
-    @Option(help: .duration("The request timeout.")) var timeout = DurationArgument<Seconds>(seconds: 20)
+    @Option(help: ArgumentHelp("The request timeout, such as 10s.", valueName: "duration"))
+    var timeout = DurationArgument<Milliseconds>(seconds: 20)
     @Option(help: "The random seed.") var seed: UInt64 = 1
     @Option(help: "The key prefix of the records.") var prefix = "bench/"
     @Flag(inversion: .prefixedNo, help: "Load the records first.") var load = true
     @Flag(help: "Also verify every response during the measurement.") var check = false
     @Option(help: "Write all results to this JSON file.") var json: String?
     @Option(help: "Write an HTML report with plots to this file.") var html: String?
+
+    func validate() throws {
+        try timeout.rejectAmbiguousTimeout()
+        try PrefixOptions.rejectEmpty(prefix, advice: "omit --prefix to use bench/")
+    }
 
     func run() async throws {
         // Thousands of connections exceed the default limit of open files.

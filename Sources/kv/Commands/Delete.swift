@@ -31,7 +31,7 @@ struct Delete: AsyncParsableCommand {
     @Option(help: "Delete all keys with this prefix.")
     var prefix: String?
 
-    @Flag(help: "Allow an empty or omitted prefix, which deletes every key in the cluster.")
+    @Flag(help: "Delete every key in the cluster, unless --prefix is given.")
     var all = false
 
     @Flag(help: "Print the number of keys with the prefix without deleting them.")
@@ -45,12 +45,13 @@ struct Delete: AsyncParsableCommand {
             throw ValidationError("a key cannot be combined with --prefix, --all or --dry-run")
         }
         guard prefix != nil || all else { throw ValidationError("specify a key, or --prefix to delete several keys") }
-        guard prefix != "" || all else { throw ValidationError("the prefix is empty; to delete every key, add --all") }
+        try PrefixOptions.rejectEmpty(prefix, advice: "to delete every key, use --all without --prefix")
         guard ifVersion == nil else { throw ValidationError("--if-version applies only to a single key") }
     }
 
     func run() async throws {
-        let reader: KeyReader = KeyReader(target, node: node)
+        let reader: KeyReader = KeyReader(
+            target, node: node, writesInternalRecords: internalRecords.treatsAsOrdinaryKeys)
         if let key { return try await delete(key, reader) }
         guard !dryRun else {
             Output.line(String(try await deletePrefix(reader)))
@@ -58,9 +59,6 @@ struct Delete: AsyncParsableCommand {
         }
         try await undo.run(["del"] + (prefix.map { ["--prefix", $0] } ?? ["--all"]), reader) { recorder in
             guard let recorder else { return Output.line(String(try await deletePrefix(reader))) }
-            if !internalRecords.treatsAsOrdinaryKeys {
-                try await PrefixDeletion(reader, prefix: prefix ?? "").rejectInternalRecords()
-            }
             var deletion = UndoablePrefixDeletion(recorder, prefix: prefix ?? "")
             Output.line(String(try await deletion.run { try await deletePrefix(reader) }))
         }
@@ -75,7 +73,6 @@ struct Delete: AsyncParsableCommand {
 
     private func delete(_ key: String, _ reader: KeyReader) async throws {
         let writeGuard: RedisWriteGuard? = internalRecords.treatsAsOrdinaryKeys ? nil : RedisWriteGuard(reader: reader)
-        try await writeGuard?.rejectInternalRecord(key)
         let path: String = try target.pathForKey(key, [("node", node)])
         let condition: UndoableWrite.Headers = ifVersion.map { [("if-match", "\"\($0)\"")] } ?? []
         func send(_ condition: UndoableWrite.Headers) async throws -> ServerResponse {

@@ -11,12 +11,9 @@ struct DiskUsage: AsyncParsableCommand {
         discussion: """
             Sizes are the bytes of live keys and their values, for one replica and without the backend's overhead; \
             `kv status` shows the space on disk. The servers read every value with the prefix, so a large prefix takes \
-            a while. The default prefix is that of the token. Unlike `kv count`, this includes the internal records of \
-            Redis databases. Raw output has the bytes, keys and name of each prefix, and then of the total.
+            a while. The default prefix is that of the token. A Redis collection includes the internal records that \
+            hold its elements. Raw output has the bytes, keys and name of each prefix, and then of the total.
             """)
-
-    /// How long a page is retried while partitions are unavailable, as during a failover.
-    private static let retryTime: Duration = .seconds(10)
 
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
@@ -57,17 +54,10 @@ struct DiskUsage: AsyncParsableCommand {
         )
         let progress = ProgressBar()
         defer { progress.erase() }
-        var cursor: String?
-        repeat {
-            let page: KeysDocument = try await Retry(for: Self.retryTime).run(timeoutMessage: { $0 }) {
-                let page: KeysDocument = try await reader.list(prefix, cursor: cursor, [("preview", "1")]).page
-                try KeyReader.requireComplete(page)
-                return page
-            }
-            for entry in page.keys { tally.add(key: entry.key, size: entry.size ?? 0) }
-            progress.show("scanned", UInt64(tally.total.keys), of: 0)
-            cursor = page.nextCursor
-        } while cursor != nil
+        try await UsageScan(reader: reader).run(prefix) { key, size, isInternal in
+            if isInternal { tally.addOverhead(key: key, size: size) } else { tally.add(key: key, size: size) }
+            if tally.total.keys.isMultiple(of: 100) { progress.show("scanned", UInt64(tally.total.keys), of: 0) }
+        }
         return tally.finish()
     }
 

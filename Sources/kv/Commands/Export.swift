@@ -32,6 +32,7 @@ struct Export: AsyncParsableCommand {
     @Argument(help: "The file to write, or - for standard output.", completion: .file()) var file = "-"
 
     func validate() throws {
+        try PrefixOptions.rejectEmpty(prefix)
         if file.hasSuffix("/") { throw ValidationError("\(file) is not a file name; to select keys, use --prefix") }
     }
 

@@ -55,7 +55,7 @@ struct Import: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let reader = KeyReader(target)
+        let reader = KeyReader(target, writesInternalRecords: true)
         guard !dryRun else { return try await run(reader, recorder: nil) }
         try await undo.run(["import"] + (overwrite ? ["--overwrite"] : []) + [file], reader, replacesValues: overwrite)
         {

@@ -23,9 +23,7 @@ struct Increment: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let reader: KeyReader = KeyReader(target)
-        let client: CommandClient = reader.client
-        if !internalRecords.treatsAsOrdinaryKeys { try await RedisWriteGuard(reader: reader).rejectInternalRecord(key) }
+        let client: CommandClient = target.client(writesInternalRecords: internalRecords.treatsAsOrdinaryKeys)
         let expiry = ttl.map { ",\"ttl\":\($0.seconds)" } ?? ""
         let response = try await client.request(
             .post, try target.pathForKey(key, route: .increment), headers: [("content-type", "application/json")],

@@ -12,9 +12,10 @@ struct Put: AsyncParsableCommand {
         discussion: """
             Prints the new version once a write quorum has the value on disk.
 
-            Put -- before a value that begins with -. Pass a value that begins with @ on standard input:
+            Put -- before a value that begins with -. Pass a file, or a value that begins with @, on standard input:
 
               kv put delta -- -5
+              kv put logo < logo.png
               printf %s @alice | kv put owner
             """, aliases: ["set"])
 
@@ -43,16 +44,18 @@ struct Put: AsyncParsableCommand {
 
     @Argument(help: "The key.") var key: String
 
-    @Argument(help: "The value, or @FILE to read a file. If omitted or -, it is read from standard input.")
+    @Argument(help: "The value. If omitted or -, it is read from standard input.")
     var value: String?
 
     func validate() throws {
         if keepTTL, ttl != nil { throw ValidationError("--keep-ttl and --ttl cannot be combined") }
         if ifAbsent, ifVersion != nil { throw ValidationError("--if-absent and --if-version cannot be combined") }
+        if let value { _ = try ValueSource(value) }
     }
 
     func run() async throws {
-        let reader: KeyReader = KeyReader(target, node: node)
+        let reader: KeyReader = KeyReader(
+            target, node: node, writesInternalRecords: internalRecords.treatsAsOrdinaryKeys)
         let client: CommandClient = reader.client
         let headers = [("content-type", keepTTL ? "application/json" : "application/octet-stream")]
         let condition: UndoableWrite.Headers =

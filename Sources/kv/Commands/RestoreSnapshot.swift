@@ -77,8 +77,7 @@ struct RestoreSnapshot: AsyncParsableCommand {
         if let above, KVProtocols.Version(above) == nil {
             throw ValidationError("--above needs a version, such as 2.3.4")
         }
-        // An unset variable in a script must not widen a restore to the whole cluster.
-        guard prefix != "" else { throw ValidationError("the prefix is empty; to restore every key, omit --prefix") }
+        try PrefixOptions.rejectEmpty(prefix, advice: "to restore every key, omit --prefix")
         guard keys.count <= 1 else { throw ValidationError("--key takes one key; run the command once for each") }
         guard key != "" else { throw ValidationError("the key is empty, possibly because a variable is unset") }
         guard key == nil || prefix == nil && partitions == nil else {

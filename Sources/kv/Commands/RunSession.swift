@@ -72,7 +72,7 @@ struct RunSession: AsyncParsableCommand {
     }
 
     private func openSession() async throws -> StoreSession {
-        let reader = KeyReader(target)
+        let reader = KeyReader(target, writesInternalRecords: internalRecords.treatsAsOrdinaryKeys)
         let pairs = try pairs()
         for (key, value) in pairs where !internalRecords.treatsAsOrdinaryKeys {
             try await RedisWriteGuard(reader: reader).checkWrite(key, value: value)

@@ -55,6 +55,7 @@ struct SaveSnapshot: AsyncParsableCommand {
     @Argument(help: "The file to write, or - for standard output.", completion: .file()) var file: String
 
     func validate() throws {
+        try PrefixOptions.rejectEmpty(prefix)
         if folder == nil, plugin != nil { throw ValidationError("--plugin requires --data-dir") }
         if folder != nil, node != nil || prefix != nil {
             throw ValidationError(

@@ -41,7 +41,8 @@ struct TimeToLive: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let reader: KeyReader = KeyReader(target, node: node)
+        let reader: KeyReader = KeyReader(
+            target, node: node, writesInternalRecords: internalRecords.treatsAsOrdinaryKeys)
         let client: CommandClient = reader.client
         if !internalRecords.treatsAsOrdinaryKeys, duration != nil || remove {
             try await RedisWriteGuard(reader: reader).checkWrite(key, mayDiscardValue: !remove)

@@ -78,10 +78,10 @@ struct Transact: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let reader: KeyReader = KeyReader(target)
+        let reader: KeyReader = KeyReader(target, writesInternalRecords: internalRecords.treatsAsOrdinaryKeys)
         let client: CommandClient = reader.client
         let body =
-            if let file { try ValueSource(file == "-" ? file : "@" + file).bytes() } else {
+            if let file { try ValueSource(path: file).bytes() } else {
                 Array(try JSONEncoder().encode(try document(adding: try filePuts())))
             }
         if !internalRecords.treatsAsOrdinaryKeys { try await checkWrites(in: body, RedisWriteGuard(reader: reader)) }
@@ -139,7 +139,7 @@ struct Transact: AsyncParsableCommand {
     private func filePuts() throws -> [BatchDocument.Operation] {
         try putFile.map { text in
             let (key, path) = try Transact.splitKeyValue(text, "--put-file")
-            let value = Data(try (path == "-" ? ValueSource.standardInput : .file(path)).bytes())
+            let value = Data(try ValueSource(path: path).bytes())
             return BatchDocument.Operation(
                 op: "put", key: key, value: value.base64EncodedString(), encoding: "base64", ttl: ttl?.seconds)
         }

@@ -47,7 +47,7 @@ struct Undo: AsyncParsableCommand {
                 "`\(saved.command)` saved nothing: it was stopped before any change, or could not save the old values. "
                     + "To reverse an earlier command, choose its file from `kv undo --list`")
         }
-        let client: CommandClient = target.client()
+        let client: CommandClient = target.client(writesInternalRecords: true)
         let identity: ServerHealth = try await client.fetchIdentity()
         guard identity.clusterID == saved.head.clusterID else {
             throw CommandFailure(

@@ -12,6 +12,7 @@ enum Milliseconds: DefaultUnit { static let microseconds = 1e3 }
 /// A duration such as `500ms`, `1.5s` or `1h30m`, from 0 to about 285 years, rounded to microseconds.
 struct DurationArgument<Unit: DefaultUnit>: ExpressibleByArgument, CustomStringConvertible, Sendable {
     private let microseconds: Int
+    private var hasUnit: Bool = true
     let description: String
 
     init(seconds: Int) {
@@ -23,6 +24,7 @@ struct DurationArgument<Unit: DefaultUnit>: ExpressibleByArgument, CustomStringC
         let bare = Double(argument).map { $0 * Unit.microseconds }
         guard let total = bare ?? Quantity.microseconds(argument), total >= 0, total <= 9e15 else { return nil }
         microseconds = Int(total.rounded())
+        hasUnit = bare == nil
         description = bare == nil ? argument : argument + (Unit.self == Seconds.self ? "s" : "ms")
     }
 
@@ -36,6 +38,15 @@ struct DurationArgument<Unit: DefaultUnit>: ExpressibleByArgument, CustomStringC
             throw ValidationError("\(option) must be a whole number of seconds, not \(self)")
         }
         return microseconds / 1_000_000
+    }
+}
+
+extension DurationArgument<Milliseconds> {
+    /// Rejects a small number without a unit, which most users mean as seconds.
+    func rejectAmbiguousTimeout() throws {
+        guard !hasUnit, seconds < 1 else { return }
+        let number: Substring = description.dropLast(2)
+        throw ValidationError("--timeout \(number) needs a unit; write \(number)s or \(number)ms")
     }
 }
 

@@ -41,7 +41,8 @@ struct UndoablePrefixDeletion {
 
     private mutating func saveAndDelete() async throws {
         var entries: [Entry] = try await list()
-        let store: StoreClient = try await recorder.reader.client.makeStoreClient()
+        // The server checks the prefix below, and a whole database includes its scripts, which are internal records.
+        let store: StoreClient = try await recorder.reader.allowingInternalRecords().client.makeStoreClient()
         for _ in 0..<UndoRecorder.maximumAttempts {
             try await recorder.save(entries.map(Self.change))
             guard await recorder.isSaving else { return }
@@ -67,10 +68,7 @@ struct UndoablePrefixDeletion {
         var cursor: String?
         repeat {
             let page: KeysDocument = try await retry.run(timeoutMessage: { $0 }) {
-                let page: KeysDocument = try await recorder.reader.list(prefix, cursor: cursor, [("values", "true")])
-                    .page
-                try KeyReader.requireComplete(page)
-                return page
+                try await recorder.reader.list(prefix, cursor: cursor, [("values", "true")]).page
             }
             for entry in try page.keys.map({ try $0.entry() }) {
                 entries.append(entry)

@@ -82,9 +82,9 @@ class KeyTests(ReplaceCase):
             ]
 
         self.assertLess(status(f"expires_at={2**63 - 1}"), 300)
-        for query in ("expires_at=0", f"expires_at={2**63}", "expires_at=1&ttl=1"):
+        for query in ("expires_at=0", f"expires_at={2**63}", f"expires_at={10**11}&ttl=1"):
             self.assertEqual(status(query), 400)
-        self.assertEqual(status("expires_at=1", "application/json"), 400)
+        self.assertEqual(status(f"expires_at={10**11}", "application/json"), 400)
         self.assertEqual(records(self.target)["k"], (b"v", 2**63 - 1))
 
 

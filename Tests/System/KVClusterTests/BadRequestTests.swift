@@ -45,7 +45,7 @@ import Testing
         Case(method: "PUT", target: "/kv/safe", headers: json, body: "", status: 400, code: "malformed_json"),
         Case(
             method: "PUT", target: "/kv/safe", headers: ["Content-Type": "application/x-www-form-urlencoded"],
-            body: "as curl -d sends it", status: 400, code: "malformed_json", says: "text/plain"),
+            body: "as curl -d sends it", status: 400, code: "malformed_json", says: "application/octet-stream"),
         Case(
             method: "PUT", target: "/kv/safe", headers: json, body: "{}", status: 400, code: "malformed_json",
             says: "missing"),

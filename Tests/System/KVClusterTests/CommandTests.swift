@@ -112,7 +112,8 @@ import Testing
         let port = Ports.free()
         let silent = try #require(HeldPort(port))
         defer { silent.close() }
-        let unknown = try await cluster.command("put", "a", "b", "--timeout", "1", "--url", "http://127.0.0.1:\(port)")
+        let unknown = try await cluster.command(
+            "put", "a", "b", "--timeout", "1ms", "--url", "http://127.0.0.1:\(port)")
         #expect(unknown.status == 6 && unknown.errors.contains("may take effect"), "\(unknown.errors)")
     }
 

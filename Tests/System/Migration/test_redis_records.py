@@ -10,6 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import quote
 
 from harness import resp
+from harness.http import JSON, request
 from harness.interceptor import Interceptor
 from harness.processes import inherited
 from harness.program import executable
@@ -93,12 +94,89 @@ class RedisRecordTests(unittest.TestCase):
             ("ttl", page, "1"),
             ("ttl", QUEUE, "1"),
             ("txn", "--del", QUEUE),
+            ("txn", "--del", page),
+            ("incr", page),
+            ("session", page + "=x", "--", "true"),
+            ("del", "--prefix", "{jobs}!p/", "--dry-run"),
         ):
             self.assertIn("--internal", self.error(*arguments))
         self.error("del", QUEUE, "--if-version", "1.1.999", status=4)
         self.assert_intact()
         self.kv("put", "{jobs}0/text", "b")
         self.assertEqual(self.redis.call("GET", "text"), b"b")
+
+    def writes(self, key):
+        """A request for each way to write the key over HTTP."""
+        name, put = quote(key, safe=""), {"op": "put", "key": key, "value": "1"}
+        return [
+            ("PUT", f"/kv/{name}", {"value": "1"}),
+            ("PUT", f"/kv/{name}?trace=true", {"value": "1", "keep_ttl": True}),
+            ("POST", f"/kv/{name}/increment", {}),
+            ("PUT", f"/ttl/{name}", {"ttl": 600}),
+            ("DELETE", f"/ttl/{name}", {}),
+            ("POST", "/batch", {"operations": [put]}),
+            ("POST", "/batch?stream=true", {"operations": [{"op": "delete", "key": key}]}),
+            ("POST", "/txn", {"then": [put]}),
+            ("POST", "/txn", {"if": [{"key": key, "absent": True}], "else": [put]}),
+            ("POST", "/session", {"ttl": 600, "operations": [put]}),
+            ("DELETE", f"/keys?prefix={name}", {}),
+            ("DELETE", f"/kv/{name}", None),
+        ]
+
+    def statuses(self, key, headers):
+        return {
+            request(address, method, path, JSON | headers, None if body is None else json.dumps(body).encode())[0]
+            for address in self.cluster.http.values()
+            for method, path, body in self.writes(key)
+        }
+
+    def test_every_write_route_protects_internal_records(self):
+        self.redis.pipeline([("SWAPDB", 1, 2), ("SCRIPT", "LOAD", "return 1")])
+        keys = [self.stored("{jobs}" + section)[0] for section in ("!d/", "!p/", "!root", "!s/")]
+        before = self.kv("export", "--internal")
+        for key in keys:
+            self.assertEqual(self.statuses(key, {}) | self.statuses(key, {"X-KV-Internal": "false"}), {403}, key)
+        self.assertEqual(self.kv("export", "--internal"), before)
+        self.assert_intact()
+        for key in ("{app}!root", "{app}!p/1"):
+            self.assertEqual(self.statuses(key, {}), {200, 204}, key)
+        self.assertEqual(self.statuses(keys[3], {"X-KV-Internal": "true"}), {200, 204})
+        self.cluster.ask("/keys?prefix=" + quote("{jobs}"), method="DELETE")
+        self.assertEqual(self.stored(""), [])
+
+    def test_a_root_alone_is_protected(self):
+        self.redis.call("SWAPDB", 1, 2)
+        for section in ("!d/", "!p/"):
+            self.kv("del", "--internal", "--prefix", "{jobs}" + section)
+        self.assertEqual(self.statuses("{jobs}!root", {}), {403})
+
+    def test_changes_of_internal_records_can_be_undone(self):
+        script = self.redis.call("SCRIPT", "LOAD", "return 1")
+        self.redis.call("DEL", "queue", "ranks")
+        for section in ("!d/", "!p/", "!r/"):
+            self.kv("del", "--internal", "--prefix", "{jobs}" + section)
+        key = self.stored("{jobs}!s/")[0]
+        self.assertTrue(key.endswith(script.decode()))
+        folder = self.enterContext(tempfile.TemporaryDirectory())
+        for number, arguments in enumerate((("--internal", key), ("--prefix", "{jobs}"))):
+            self.kv("del", *arguments, "--undo-file", f"{folder}/{number}")
+            self.assertEqual(self.stored("{jobs}!s/"), [])
+            self.kv("undo", "--yes", f"{folder}/{number}")
+            self.assertEqual(self.kv("get", key), "return 1")
+
+    def test_du_counts_pages_under_their_key(self):
+        # More pages than one page of a listing.
+        self.redis.call("RPUSH", "long", *(b"%04d" % number * 800 for number in range(1100)))
+        entries = json.loads(self.kv("ls", "--internal", "--values", "-o", "json", "{jobs}0/"))["keys"]
+        pages = json.loads(self.kv("du", "{jobs}!p/", "-o", "json"))["bytes"]
+        keys = json.loads(self.kv("du", "{jobs}0/", "-o", "json"))
+        self.assertEqual(keys["bytes"], pages + sum(len(entry["key"]) + entry["size"] for entry in entries))
+        self.assertEqual([each["key"][8:] for each in keys["largest"]], ["long", "queue", "ranks", "text"])
+        others = json.loads(self.kv("du", "{jobs}!d/", "-o", "json"))["bytes"]
+        for prefix in ((), ("{jobs}",)):
+            usage = json.loads(self.kv("du", *prefix, "-o", "json"))
+            self.assertEqual((usage["keys"], usage["bytes"]), (4, keys["bytes"] + others))
+            self.assertEqual(usage["largest"], keys["largest"])
 
     def test_deleting_a_collection_leaves_a_task_for_its_pages(self):
         self.kv("del", QUEUE)

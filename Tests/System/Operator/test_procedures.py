@@ -458,7 +458,8 @@ class RestoreTests(Case):
 
     def status_of_put(self, key, size):
         address = (self.machines.all["worker1"].host, CLIENT_PORT)
-        return request(address, "PUT", f"/kv/{key}", {"Content-Type": "application/octet-stream"}, bytes(size))[0]
+        headers = {"Content-Type": "application/octet-stream", "X-KV-Internal": "true"}
+        return request(address, "PUT", f"/kv/{key}", headers, bytes(size))[0]
 
     def test_a_full_disk_accepts_a_limited_number_of_pauses_each_time(self):
         disk = self.start_on_a_small_disk()

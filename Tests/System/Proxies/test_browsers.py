@@ -40,30 +40,41 @@ class RequestTests(unittest.TestCase):
                     self.assertEqual(status, expected)
                     self.assertNotIn("access-control-allow-origin", fields)
 
-    def test_text_that_looks_like_a_json_body_gets_a_warning(self):
+    def test_an_ambiguous_body_is_rejected(self):
         text, envelope = {"Content-Type": "text/plain;charset=UTF-8"}, '{"value": "x", "ttl": 60}'
+        raw = {"Content-Type": "application/octet-stream"}
         cases = [
             (text, envelope, True),
+            ({"Content-Type": "text/json"}, envelope, True),
             (text, json.dumps({"value": "x" * 100_000}), True),
             ({}, '{"value": 42}', True),
+            ({}, "", True),
             (text, '{"value": "x", "unit": "m"}', False),
             (text, '{"ttl": 60}', False),
-            ({"Content-Type": "application/octet-stream"}, envelope, False),
+            (text, "", False),
+            (raw, envelope, False),
         ]
-        for headers, body, warns in cases:
-            self.assertEqual("warning" in self.ask("PUT", "/kv/b", headers, body)[2], warns, body[:40])
-            self.assertEqual(self.ask("GET", "/kv/b")[2]["value"], body)
+        for headers, body, is_ambiguous in cases:
+            for path in ("/kv/b", "/kv/b?ttl=600"):
+                self.ask("PUT", "/kv/b", raw, "old")
+                status, _, response = self.ask("PUT", path, headers, body)
+                if is_ambiguous:
+                    self.assertEqual((status, self.ask("GET", "/kv/b")[2]["value"]), (415, "old"), body[:40])
+                    self.assertIn("application/octet-stream", response["detail"])
+                    self.ask("PUT", path, raw, body)
+                self.assertEqual(self.ask("GET", "/kv/b")[2]["value"], body)
 
     def test_an_expiry_in_seconds_is_rejected(self):
         raw = {"Content-Type": "text/plain"}
         self.ask("PUT", "/kv/c", raw, "old")
-        for seconds in (10**9, int(time.time()) + 3600, 10**11 - 1):
-            status, _, problem = self.ask("PUT", f"/kv/c?expires_at={seconds}", raw, "new")
+        cases = {0: "omit it", 3600: "send ttl=3600", 10**9 - 1: "send ttl="}
+        cases |= {seconds: f"send {seconds}000" for seconds in (10**9, int(time.time()) + 3600, 10**11 - 1)}
+        for number, advice in cases.items():
+            status, _, problem = self.ask("PUT", f"/kv/c?expires_at={number}", raw, "new")
             self.assertEqual(status, 400)
-            self.assertIn(f"send {seconds}000", problem["detail"])
+            self.assertIn(advice, problem["detail"])
         self.assertEqual(self.ask("GET", "/kv/c")[2]["value"], "old")
-        for milliseconds in (10**9 - 1, 10**11):
-            self.assertEqual(self.ask("PUT", f"/kv/c?expires_at={milliseconds}", raw, "new")[0], 200)
+        self.assertEqual(self.ask("PUT", f"/kv/c?expires_at={10**11}", raw, "new")[0], 200)
 
     def test_python_booleans_and_bare_versions_are_accepted(self):
         version = self.ask("PUT", "/kv/d", JSON, '{"value": "1"}')[2]["version"]

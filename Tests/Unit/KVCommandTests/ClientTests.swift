@@ -13,7 +13,7 @@ import Testing
     }
 
     @Test func `a request target contains the key, the timeout and the parameters that are set`() throws {
-        let get = try #require(try KV.parseAsRoot(["get", "--timeout", "70", "a b"]) as? Get)
+        let get = try #require(try KV.parseAsRoot(["get", "--timeout", "70ms", "a b"]) as? Get)
         #expect(try get.target.pathForKey(get.key, [("node", nil), ("ttl", "5")]) == "/kv/?key=a%20b&timeout=70&ttl=5")
         #expect(try get.target.pathForKey("a/b", route: .increment) == "/kv/a%2Fb/increment?timeout=70")
     }
@@ -25,21 +25,20 @@ import Testing
         #expect(Endpoint(url: given, timeout: .seconds(1)).url == url)
     }
 
-    @Test func `a value is text, standard input or a file`() {
-        #expect(ValueSource("v") == .text("v"))
-        #expect(ValueSource("-") == .standardInput)
-        #expect(ValueSource("@f") == .file("f"))
-        #expect(ValueSource("@") == .text("@"))
-        #expect(ValueSource("") == .text(""))
+    @Test func `a value is text or standard input`() throws {
+        #expect(try ValueSource("v@") == .text("v@"))
+        #expect(try ValueSource("-") == .standardInput)
+        #expect(try ValueSource("") == .text(""))
+        for value in ["@f", "@", "@\u{301}"] { #expect(throws: (any Error).self) { try ValueSource(value) } }
     }
 
     @Test func `a lone dash as the value argument means standard input`() throws {
         let put = try #require(try KV.parseAsRoot(["put", "key", "-"]) as? Put)
-        #expect(put.value.map(ValueSource.init) == .standardInput)
+        #expect(try put.value.map { try ValueSource($0) } == .standardInput)
     }
 
     @Test func `a missing file is reported`() {
-        #expect(throws: CommandFailure.self) { try ValueSource("@/nonexistent/file").bytes() }
+        #expect(throws: CommandFailure.self) { try ValueSource(path: "/nonexistent/file").bytes() }
     }
 
     @Test func `a table is aligned and escapes terminal control characters`() {

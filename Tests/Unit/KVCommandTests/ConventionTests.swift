@@ -30,10 +30,36 @@ import Testing
     }
 
     @Test func `bare numbers use the option's default unit`() throws {
-        let put = try #require(try parse("put k v --timeout 70 --ttl 70") as? Put)
-        #expect(put.target.timeoutMilliseconds == 70 && put.ttl?.seconds == 70)
+        let put = try #require(try parse("put k v --timeout 1000 --ttl 70") as? Put)
+        #expect(put.target.timeoutMilliseconds == 1_000 && put.ttl?.seconds == 70)
         #expect(try (parse("status --wait 2") as? Status)?.wait?.seconds == 2)
-        #expect(try (parse("bench cluster h:1 --timeout 7") as? BenchCluster)?.timeout.seconds == 7)
+        #expect(try (parse("bench cluster h:1 --timeout 7000") as? BenchCluster)?.timeout.seconds == 7)
+    }
+
+    /// The usage error of a command line whose words may be empty; empty if there is none.
+    private func usageError(_ words: [String]) -> String {
+        do { _ = try Invocation.parse(words) } catch { return KV.message(for: error) }
+        return ""
+    }
+
+    @Test(arguments: [["get", "k"], ["status"], ["snapshot", "save", "f"], ["bench", "cluster", "h:1"]])
+    func `a short timeout needs a unit`(command: [String]) {
+        for number in ["0", "0.5", "5", "999"] {
+            #expect(usageError(command + ["--timeout", number]).contains("write \(number)s or \(number)ms"))
+        }
+        for timeout in ["5s", "5ms", "1000"] { #expect(usageError(command + ["--timeout", timeout]) == "") }
+    }
+
+    @Test(arguments: [
+        "ls", "count", "du", "watch", "snapshot ls f", "snapshot diff f", "ls --prefix", "count --prefix",
+        "du --prefix", "watch --view --prefix", "del --prefix", "del --all --prefix", "export --prefix",
+        "snapshot save f --prefix", "snapshot restore f --prefix", "snapshot ls f --prefix", "snapshot diff f --prefix",
+        "bench cluster h:1 --prefix",
+    ])
+    func `an empty prefix is rejected`(line: String) {
+        let words: [String] = line.split(separator: " ").map(String.init)
+        #expect(usageError(words + [""]).contains("the prefix is empty"))
+        #expect(usageError(words + ["a"]) == "")
     }
 
     @Test func `client options can precede the command`() throws {

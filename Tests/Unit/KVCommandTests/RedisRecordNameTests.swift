@@ -1,3 +1,4 @@
+import KVProtocols
 import Testing
 
 @testable import kv

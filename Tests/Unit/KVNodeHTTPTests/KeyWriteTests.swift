@@ -63,7 +63,7 @@ import Testing
             let both = try await http.json("PUT", "/kv/a", #"{"value":"v","keep_ttl":true,"ttl":5}"#)
             #expect(both.status == 400 && both.body.contains("mutually exclusive"))
             #expect(try await http.json("PUT", "/kv/a", #"{"value":"v","keep_ttl":1}"#).status == 400)
-            for parameter in ["keep_ttl=true", "expires_at=9"] {
+            for parameter in ["keep_ttl=true", "expires_at=100000000000"] {
                 let json = try await http.json("PUT", "/kv/a?\(parameter)", #"{"value":"v"}"#)
                 #expect(json.status == 400 && json.body.contains("Content-Type: application/octet-stream"))
             }

@@ -114,6 +114,7 @@ struct Fixture {
         let continuation: CheckedContinuation<Outcome, any Error>
 
         func receive(_ result: OperationResult, lease: MemoryLease?) { continuation.resume(returning: result.outcome) }
+        func receive(_ error: ServiceError) { continuation.resume(throwing: error) }
     }
 
     let node: RecordingNode
@@ -165,7 +166,7 @@ struct Fixture {
             do {
                 let transaction = Transaction(tests: tests, then: then, otherwise: otherwise)
                 try service.transact(transaction, timeout: timeout, as: grant, lease: lease, encodingExpansion: 1) {
-                    continuation.resume(returning: $0)
+                    continuation.resume(with: $0)
                 }
             } catch {
                 continuation.resume(throwing: error)

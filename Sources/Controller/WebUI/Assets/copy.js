@@ -5,7 +5,7 @@ import { button, el, link } from "./dom.js";
 import { visible } from "./format.js";
 import { keyNameForm } from "./keyname.js";
 import { showNotice, showProblem } from "./notice.js";
-import { expiryOf, read, rejectInternalRecord, remove, write } from "./record.js";
+import { expiryOf, read, rejectRedisStructure, remove, write } from "./record.js";
 import { toKey } from "./route.js";
 import { bytesOf } from "./text.js";
 import { holds } from "./undo.js";
@@ -13,7 +13,7 @@ import { holds } from "./undo.js";
 /** Creates `target` from the record that is shown, and returns the source's version. */
 async function create(target, { key, record, where, signal }) {
   const bytes = bytesOf(record);
-  await rejectInternalRecord(key, bytes);
+  rejectRedisStructure(key, bytes);
   const current = await read(key, where, signal);
   if (!current || !holds(current, bytes, record.expires_at))
     throw refusal("Another client changed this key", "Review its new value, then try again.");

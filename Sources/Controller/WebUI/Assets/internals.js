@@ -1,7 +1,7 @@
-// The names of the records of Redis databases, which docs/maintainers/redis-internals.md specifies. The HTTP API treats them as
-// ordinary keys, and applications may use the same hash tags, so most names do not prove that there is a database.
+// The names of the records of Redis databases, which docs/maintainers/redis-internals.md specifies. Listings include them,
+// and applications may use the same hash tags, so most names do not prove that there is a database.
 
-import { call, keyPath, withQuery } from "./api.js";
+import { call, keyPath, keysPage } from "./api.js";
 
 const tag = "\\{[a-z0-9_-]{1,32}\\}";
 const hex = "[0-9a-f]";
@@ -31,9 +31,6 @@ export const mayCoverDatabases = (prefix) => /^(?:\{[a-z0-9_-]*\}?)?$/.test(pref
 
 export const selectsValues = (prefix) => space.test(prefix) || startOfSpace.test(prefix);
 
-export const selectsInternalRecords = (prefix) =>
-  section.test(prefix) || /^!(?:[dprsw]|roo?)?$/.test(prefix.replace(tagged, "")) && tagged.test(prefix);
-
 /** The cursor of a listing or prefix delete that continues after `key`. */
 export const cursorAfter = (key) =>
   btoa(String.fromCharCode(...new TextEncoder().encode(key)))
@@ -52,7 +49,7 @@ export function skipInternalRecords(cursor) {
 export async function* pagesOf(query, signal) {
   let cursor = null;
   do {
-    const { body } = await call(withQuery("keys", { limit: 100, ...query, cursor }), { signal });
+    const body = await keysPage({ limit: 100, ...query, cursor }, signal);
     cursor = body.next_cursor;
     yield body;
   } while (cursor);
@@ -80,7 +77,7 @@ export async function hasInternalRecords(prefix, signal) {
 }
 
 /** Whether a key, or a group of a listing, belongs to the internal records of a database. */
-export const isInternal = async (key, signal) =>
+const isInternal = async (key, signal) =>
   generated.test(key) || (section.test(key) && (await hasInternalRecords(section.exec(key)[0], signal)));
 
 /** A page of the listing of `prefix` without internal records, unless the prefix asks for them. */
@@ -96,7 +93,7 @@ export async function withoutInternalRecords(page, prefix, signal) {
 }
 
 /** For each page of a listing, yields {databases, isLast, incomplete}: the databases that start with the prefix. */
-export async function* findDatabases(prefix, signal) {
+export async function* findDatabases(prefix, signal, partial = null) {
   if (!mayCoverDatabases(prefix)) return;
   if (databaseOf(prefix)) {
     yield { databases: (await hasInternalRecords(`${prefix}!`, signal)) ? [prefix] : [], isLast: true };
@@ -104,7 +101,7 @@ export async function* findDatabases(prefix, signal) {
   }
   // With this delimiter, the server skips over the keys of each space and over the internal records.
   const seen = new Set();
-  for await (const page of pagesOf({ prefix: prefix || "{", delimiter: "/", limit: 1000 }, signal)) {
+  for await (const page of pagesOf({ prefix: prefix || "{", delimiter: "/", limit: 1000, partial }, signal)) {
     const databases = [];
     for (const name of [...page.prefixes, ...page.keys.map(({ key }) => key)]) {
       if (seen.has(databaseOf(name)) || !(await isInternal(name, signal))) continue;

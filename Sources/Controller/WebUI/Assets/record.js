@@ -1,7 +1,7 @@
 // Reads and writes one key by way of the nodes that hold it.
 
 import { call, keyPath, refusal, withQuery } from "./api.js";
-import { databaseOf, hasEnvelope, hasInternalRecords, isInternal } from "./internals.js";
+import { hasEnvelope } from "./internals.js";
 import { described } from "./redis.js";
 
 /** How long the first node may be silent until a second one is asked as well. */
@@ -114,13 +114,11 @@ export async function replicasOf(key, place, signal) {
   }
 }
 
-/** Throws if the key, or `bytes` as its value, is part of a Redis database's structure. */
-export async function rejectInternalRecord(key, bytes) {
-  // The root does not exist until the first flush, so its database is recognized by its other records.
-  const isRoot = key === `${databaseOf(key)}!root` && (await hasInternalRecords(key.slice(0, -4)));
-  if (!isRoot && !(bytes && hasEnvelope(key, bytes)) && !(await isInternal(key))) return;
+/** Throws if `bytes`, as the value of `key`, is valid only together with other records of a Redis database. */
+export function rejectRedisStructure(key, bytes) {
+  if (!bytes || !hasEnvelope(key, bytes)) return;
   throw refusal(
-    "This is an internal record of a Redis database",
+    "This is a collection or an internal record of a Redis database",
     "Changing it would corrupt the database. Use a Redis client.",
   );
 }
@@ -138,7 +136,7 @@ export const expiryOf = (record) => (record?.expires_at ? { at: record.expires_a
  * request can be sent again without.
  */
 export async function write(key, { bytes, version, expiry, leader }) {
-  await rejectInternalRecord(key, bytes);
+  rejectRedisStructure(key, bytes);
   if (expiry?.at <= serverNow()) throw refusal("The expiry time has passed", "The value would be deleted immediately.");
   const parameters = { node: leader, trace: true, ttl: expiry?.ttl, expires_at: expiry?.at };
   for (;;) {
@@ -162,13 +160,11 @@ export async function write(key, { bytes, version, expiry, leader }) {
 
 /** Changes only the expiry, without uploading the value. Without `ttl`, the key never expires. */
 export async function setExpiry(key, version, ttl) {
-  await rejectInternalRecord(key);
   const request = ttl ? { method: "PUT", json: { ttl } } : { method: "DELETE" };
   return call(keyPath(key, "ttl"), { ...request, headers: condition(version) });
 }
 
 /** Deletes a key if it still has `version`. */
 export async function remove(key, version) {
-  await rejectInternalRecord(key);
   return call(keyPath(key), { method: "DELETE", headers: condition(version) });
 }

@@ -3,7 +3,7 @@
 import { refusal } from "./api.js";
 import { button } from "./dom.js";
 import { showNotice, showProblem } from "./notice.js";
-import { expiryOf, read, rejectInternalRecord, remove, serverNow, write } from "./record.js";
+import { expiryOf, read, rejectRedisStructure, remove, serverNow, write } from "./record.js";
 import { bytesOf, sameBytes } from "./text.js";
 
 /** Whether `record` has this value and expiry. Versions are not compared, because a failover can change them. */
@@ -29,7 +29,7 @@ async function reverse({ key, before, after, signal }) {
   const changed = refusal("Not undone: the key has changed since", "Undo never overwrites a later change.");
   const current = await read(key, null, signal);
   if (!isUnchanged(current, after)) throw changed;
-  await rejectInternalRecord(key, current && bytesOf(current));
+  rejectRedisStructure(key, current && bytesOf(current));
   try {
     if (before) await write(key, { bytes: bytesOf(before), expiry: expiryOf(before), version: current?.version });
     else if (current) await remove(key, current.version);

@@ -96,8 +96,7 @@ extension LocalConnection {
                 completion throws(ServiceError) in
                 try attempt.service.transact(
                     transaction, timeout: attempt.nodeTimeoutMilliseconds, as: Self.hostGrant,
-                    lease: MemoryLease(attempt.service.responseBudget), encodingExpansion: 1
-                ) { completion(.success($0)) }
+                    lease: MemoryLease(attempt.service.responseBudget), encodingExpansion: 1, completion: completion)
             }
             do throws(Problem) {
                 let (comparisonsHeld, outcomes) = try StatusMapping.results(of: outcome, to: transaction)

@@ -27,6 +27,8 @@ struct LocalConnection: StoreConnection {
         func receive(_ operationResult: OperationResult, lease: MemoryLease?) {
             completion(.success(operationResult.outcome))
         }
+
+        func receive(_ error: ServiceError) { completion(.failure(error)) }
     }
 
     /// The grant for in-process calls. It has admin permission, because the host application can read the node's files

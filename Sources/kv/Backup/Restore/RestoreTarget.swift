@@ -44,7 +44,7 @@ struct RestoreTarget: Sendable {
     init(_ options: TargetOptions, temporaryDirectory: String) async throws {
         self.options = options
         self.temporaryDirectory = temporaryDirectory
-        client = options.client()
+        client = options.client(writesInternalRecords: true)
         // Send one request without retries first, so that a wrong address does not look like a temporarily busy
         // cluster.
         clusterName = try await client.fetchDocument("/health", as: ClusterNameDocument.self).cluster

@@ -1,6 +1,7 @@
 import ArgumentParser
 import KVClient
 import KVDocuments
+import KVProtocols
 
 /// The `--internal` flag (`treatsAsOrdinaryKeys`), which makes a command treat the internal records of Redis databases
 /// as ordinary keys.
@@ -15,6 +16,17 @@ struct InternalRecordOptions: ParsableArguments {
     func hidesInternalRecords(under prefix: String?) -> Bool {
         !treatsAsOrdinaryKeys && RedisRecordName.mayCoverDatabases(prefix ?? "")
     }
+}
+
+extension KeyReader {
+    /// - Parameter writesInternalRecords: whether servers let `client` write the internal records of Redis databases.
+    init(_ target: TargetOptions, node: String? = nil, writesInternalRecords: Bool) {
+        client = target.client(node: node, writesInternalRecords: writesInternalRecords)
+        self.target = target
+        self.node = node
+    }
+
+    func allowingInternalRecords() -> KeyReader { KeyReader(target, node: node, writesInternalRecords: true) }
 }
 
 /// Removes the internal records of Redis databases from a command's output.
@@ -58,7 +70,6 @@ struct InternalRecordFilter: Sendable {
         repeat {
             let page: KeysDocument = try await apply(
                 to: reader.list(prefix, cursor: cursor, range?.parameters ?? []).page)
-            try KeyReader.requireComplete(page)
             (total, cursor) = (total + page.keys.count, page.nextCursor)
             progress.show("counted", UInt64(total), of: 0)
         } while cursor != nil

@@ -1,4 +1,5 @@
 import KVDocuments
+import KVProtocols
 
 /// Deletes the keys that start with a prefix. Redis collections are deleted whole, and the reported count excludes
 /// their internal records.
@@ -14,16 +15,8 @@ struct PrefixDeletion {
         self.prefix = prefix
     }
 
-    func rejectInternalRecords() async throws {
-        guard let name = RedisRecordName(prefix), name.selectsInternalRecords,
-            try await ignoringNoQuorum({ try await databases.exists(name.database) }) == true
-        else { return }
-        throw RedisWriteGuard.internalRecordsError(prefix, of: name.database)
-    }
-
     /// Deletes the keys, and returns the number that were deleted, or would be in a dry run.
     mutating func run(isDryRun: Bool) async throws -> Int {
-        try await rejectInternalRecords()
         let name: RedisRecordName? = RedisRecordName(prefix)
         let coveredDatabases: [String] =
             try await ignoringNoQuorum { try await databases.databases(coveredBy: prefix) } ?? []
@@ -79,8 +72,10 @@ struct PrefixDeletion {
     private mutating func delete(database: String) async throws {
         deletedCount += try await request(database).delete(
             all: false, dryRun: false, after: RedisDatabases.endOfInternalRecords(database))
+        let internalReader: KeyReader = reader.allowingInternalRecords()
         for section in RedisRecordName.Section.allCases {
-            _ = try await request(database + section.rawValue).delete(all: false, dryRun: false)
+            _ = try await PrefixRequest(reader: internalReader, prefix: database + section.rawValue)
+                .delete(all: false, dryRun: false)
         }
     }
 

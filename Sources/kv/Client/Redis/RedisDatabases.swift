@@ -1,12 +1,13 @@
 import KVClient
 import KVDocuments
+import KVProtocols
 
 /// Finds Redis databases by their records, because the HTTP API has no notion of them.
 struct RedisDatabases: Sendable {
     /// How many bytes of each value a listing returns. This is enough for the header of a collection's head record (the
     /// record under the collection's own key). The exception is a Redis key that was too long for a record's key: its
     /// value starts with the full Redis key.
-    private static let previewBytes: Int = 64
+    static let previewBytes: Int = 64
 
     let reader: KeyReader
 
@@ -63,14 +64,22 @@ struct RedisDatabases: Sendable {
         async throws
     {
         try await reader.scan(prefix, after: start, [("preview", String(Self.previewBytes))]) { page in
-            for entry in page.keys where RedisRecordName(entry.key)?.spacePrefix != nil {
-                guard var value = entry.bytes, RedisRecordValue.hasEnvelope(value) else { continue }
-                // A "#" can mark a truncated key. The value of such a key starts with the full key, so the preview may
-                // be too short.
-                if entry.key.utf8.contains(UInt8(ascii: "#")) { value = try await reader.get(entry.key)?.bytes ?? [] }
-                if RedisRecordValue.treeID(ofHead: value) != nil, try await !body(entry.key) { return false }
+            for entry in page.keys {
+                if try await treeID(of: entry) != nil, try await !body(entry.key) { return false }
             }
             return true
         }
+    }
+
+    /// The ID of the tree that holds a large collection's elements; `nil` for any other key.
+    /// - Parameter entry: from a listing with previews of `previewBytes`.
+    func treeID(of entry: EntryDocument) async throws -> UInt64? {
+        guard RedisRecordName(entry.key)?.spacePrefix != nil, var value = entry.bytes,
+            RedisRecordValue.hasEnvelope(value)
+        else { return nil }
+        // A "#" can mark a truncated key. The value of such a key starts with the full key, so the preview may be too
+        // short.
+        if entry.key.utf8.contains(UInt8(ascii: "#")) { value = try await reader.get(entry.key)?.bytes ?? [] }
+        return RedisRecordValue.treeID(ofHead: value)
     }
 }

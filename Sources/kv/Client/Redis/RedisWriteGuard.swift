@@ -3,33 +3,17 @@ import KVClient
 import KVDocuments
 import KVProtocols
 
-/// Keeps the CLI's writes from corrupting a Redis database, or from leaking the page records that hold the elements of
-/// a large collection. Its checks send requests only if the written key is named like a record of a Redis database.
+/// Keeps the CLI's writes from leaking or sharing the page records that hold the elements of a large Redis collection.
+/// Its checks send requests only if the written key is named like a Redis key.
 struct RedisWriteGuard: Sendable {
     let reader: KeyReader
 
-    static func internalRecordsError(_ subject: String, of database: String) -> CommandFailure {
-        CommandFailure(
-            .error,
-            "cannot change \(ImportReport.quoted(Array(subject.utf8))): it names internal records of the Redis "
-                + "database \(database), which would become corrupt. Use a Redis client, or delete the whole database "
-                + "with `kv del --prefix '\(database)'`. To change them anyway, add --internal")
-    }
-
-    func rejectInternalRecord(_ key: String) async throws {
-        guard let name = RedisRecordName(key), name.section != nil else { return }
-        guard !name.isUnmistakablyInternal, try await !RedisDatabases(reader: reader).exists(name.database) else {
-            throw Self.internalRecordsError(key, of: name.database)
-        }
-    }
-
-    /// Throws if a write to the key would corrupt a Redis database or leak pages.
+    /// Throws if a write to the key would leak or share pages.
     /// - Parameters:
     ///   - value: the new value. It must not be a large collection's head record (the record that links to the
     ///     collection's pages), because the copy would share those pages with the original.
     ///   - mayDiscardValue: whether the write can replace or delete the current value, or make it expire.
     func checkWrite(_ key: String, value: [UInt8] = [], mayDiscardValue: Bool = true) async throws {
-        try await rejectInternalRecord(key)
         guard RedisRecordName(key)?.spacePrefix != nil else { return }
         let copiesLargeCollection: Bool = RedisRecordValue.treeID(ofHead: value) != nil
         guard copiesLargeCollection || mayDiscardValue else { return }
@@ -90,7 +74,7 @@ struct RedisWriteGuard: Sendable {
             "/txn", [("timeout", String(reader.target.timeoutMilliseconds)), ("node", reader.node)])
         do {
             let response: ServerResponse = try await reader.client.request(
-                .post, path, headers: [("content-type", "application/json")],
+                .post, path, headers: [("content-type", "application/json"), (RedisRecordName.writeHeader, "true")],
                 body: Array(try JSONEncoder().encode(transaction)))
             return try reader.client.decode(TransactionResultDocument.self, from: response).committed
         } catch var failure as CommandFailure where ["forbidden", "disk_full"].contains(failure.problemCode) {
