@@ -7,7 +7,7 @@ rule_files: [alerts.yml]
 
 scrape_configs:
   - job_name: kv
-    # With TLS, Prometheus needs the cluster's ca.crt and a read-only token (kv security add prometheus):
+    # With TLS, Prometheus needs the cluster's ca.crt and a token (kv security add prometheus --permissions metrics):
     # scheme: https
     # tls_config: {ca_file: /etc/prometheus/kv-ca.crt}
     # authorization: {credentials_file: /etc/prometheus/kv.token}

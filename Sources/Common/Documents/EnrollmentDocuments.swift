@@ -50,7 +50,7 @@ package struct JoinDocument: Codable, Hashable, Sendable {
 package struct TokensDocument: Codable, Hashable, Sendable {
     package struct Token: Codable, Hashable, Sendable {
         package var name: String
-        /// The token's permissions: `read`, `write` or `admin`.
+        /// The token's permissions: `metrics`, `read`, `write` or `admin`.
         package var rights: String
         /// The key prefix to which the token is restricted; empty for all keys.
         package var prefix: String

@@ -76,6 +76,9 @@ package struct HealthDocument: Codable, Hashable, Sendable {
     package var waitingForSpace: ShortageDocument?
     /// The partitions that a recovery has lost, until they are restored. Since 0.6.0.
     package var lost: LossDocument?
+    /// The `TokenLedger.digest` of the tokens that every process has applied and saved. Absent until a change is
+    /// confirmed, and without security.
+    package var tokensDigest: String?
 
     package init(
         verdict: Verdict, reasons: [String], notes: [String], cluster: String, mapEpoch: UInt64, nodes: Nodes,
@@ -98,6 +101,7 @@ package struct HealthDocument: Codable, Hashable, Sendable {
         case status, verdict, reasons, notes, cluster, nodes, partitions, alarm, storable, conditions, active
         case policy, unavailable, redundancy, advice, lost
         case waitingForSpace = "waiting_for_space"
+        case tokensDigest = "tokens_digest"
         case controllerNodes = "controller_nodes"
         case controllerMoving = "controller_moving"
         case reasonCodes = "reason_codes"

@@ -329,6 +329,7 @@ package final class ControllerCore {
                 + CAExpiry.notes(view, wall: clock.wall()))
         var state = StateDocument(
             health: report.document(nodes.nodes, partitions.summary), nodes: nodes, partitions: partitions)
+        state.health.tokensDigest = tokenDistributor.confirmedDigest(view)
         StandbyReport(view)?.restrictToPartialView(&state)
         return state
     }

@@ -36,7 +36,7 @@ extension Routes {
             Route(
                 "/internal/heartbeat", label: "heartbeat", access: .clusterProcess, inputs: [.post: .body],
                 respond: nodes.respondToHeartbeat),
-            .get("/health", label: "state", respond: cluster.health),
+            .get("/health", label: "state", access: .anyToken, respond: cluster.health),
             .get("/nodes", label: "state") { _ in
                 try JSON.response(await service.readWithoutBlocking { await $0.nodes() })
             },
@@ -101,7 +101,7 @@ extension Routes {
             Route(
                 "/bootstrap", label: "other", access: .admin, inputs: [.post: []],
                 respond: EnrollmentEndpoints(service: service).bootstrap),
-            .get("/metrics") { request in
+            .get("/metrics", access: .anyToken) { request in
                 let health =
                     await service.location() == .here
                     ? try await service.readWithoutBlocking { await $0.health() } : nil

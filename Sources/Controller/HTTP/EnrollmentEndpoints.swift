@@ -149,11 +149,13 @@ struct EnrollmentEndpoints {
     private func addToken(_ query: QueryParameters, for request: RequestContext) async throws -> Response {
         let (name, prefix) = (try name(in: query), try query.text("prefix"))
         guard let rights = Grant.Rights(rawValue: try query.text("rights") ?? "read") else {
-            throw Problem.badRequest("bad_parameter", "rights must be read, write or admin")
+            throw Problem.badRequest("bad_parameter", "rights must be metrics, read, write or admin")
         }
-        if let prefix, rights == .admin || !(1...Key.maximumLength ~= prefix.utf8.count) {
+        if let prefix, rights == .admin || rights == .metrics || !(1...Key.maximumLength ~= prefix.utf8.count) {
             throw Problem.badRequest(
-                "bad_parameter", "prefix must have 1 to \(Key.maximumLength) bytes, and cannot restrict an admin token")
+                "bad_parameter",
+                "prefix must have 1 to \(Key.maximumLength) bytes, and cannot restrict an admin token or a metrics token"
+            )
         }
         let secret = AccessToken(name: name)
         let entry = TokenFile.Entry(secret, name: name, rights: rights, prefix: prefix)

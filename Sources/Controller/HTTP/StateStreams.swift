@@ -3,6 +3,7 @@ internal import HummingbirdCore
 internal import KVController
 internal import KVDocuments
 internal import KVHTTP
+internal import KVSecurity
 internal import NIOCore
 
 /// Serves `/stream` and `/events`: the state and events of the cluster, as server-sent events. Every stream polls at
@@ -14,6 +15,8 @@ final class StateStreams: Sendable {
     private static let maximumPollsWithoutState = 4
     /// The number of polls without an event after which a keep-alive comment is sent.
     private static let keepAlivePollCount = 20
+    /// The maximum number of events that the controller returns at a time.
+    private static let pageLength = 1_000
 
     private let service: any ControllerService
     private let sampler: StateSampler
@@ -81,11 +84,9 @@ final class StateStreams: Sendable {
                     pollsSinceMessage = 0
                 }
                 lastSent = sample
-                lastEventID = try await resolveStartID(lastEventID)
-                for event in lastEventID == nil ? [] : try await events(after: lastEventID, limit: 1_000) ?? [] {
+                for event in try await nextEvents(after: &lastEventID, for: client.grant) {
                     try await writer.write(
                         StateStreams.message(id: event.id, event: "event", data: try JSON.encode(event)))
-                    lastEventID = event.id
                 }
                 try await Task.sleep(until: sample.expiresAt, clock: .continuous)
             }
@@ -103,12 +104,34 @@ final class StateStreams: Sendable {
             throw ControllerError(.notActive, "Events are unavailable because no controller is active. Run kv status.")
         }
         guard AcceptList(request.headers[.accept]).explicitlyAccepts("text/event-stream") else {
-            return try JSON.response(await service.events(after: startEventID(request, after), limit: limit ?? 100))
+            let start: UInt64? = try startEventID(request, after)
+            return try JSON.response(await listEvents(after: start, limit: limit ?? 100, for: request.grant))
         }
         guard limit == nil else {
             throw Problem.badRequest("bad_parameter", "limit cannot be used with an event stream; remove the parameter")
         }
         return try await streamEvents(after: try startEventID(request, after), for: request.streamClient)
+    }
+
+    /// Like `ControllerService.events`, but only the events that `grant` may see count towards `limit`.
+    private func listEvents(after start: UInt64?, limit: Int, for grant: Grant) async -> EventsDocument {
+        var visible: [ClusterEvent] = []
+        var position: UInt64 = start ?? 0
+        while start == nil || visible.count < limit {
+            let page: [ClusterEvent] = await service.events(after: position, limit: Self.pageLength).events
+            visible += page.filter(grant.maySee)
+            guard page.count == Self.pageLength, let last = page.last else { break }
+            position = last.id
+        }
+        return EventsDocument(events: Array(start == nil ? visible.suffix(limit) : visible.prefix(limit)))
+    }
+
+    /// Returns a stream's next events, and advances `position` past them and past those that `grant` may not see.
+    private func nextEvents(after position: inout UInt64?, for grant: Grant) async throws -> [ClusterEvent] {
+        position = try await resolveStartID(position)
+        guard position != nil, let page = try await events(after: position, limit: Self.pageLength) else { return [] }
+        position = page.last?.id ?? position
+        return page.filter(grant.maySee)
     }
 
     /// Returns the ID of the event after which a stream starts: the last event that the client received before its
@@ -147,13 +170,11 @@ final class StateStreams: Sendable {
             var idlePolls = 0
             try await writer.write(ByteBuffer(string: ": events of the cluster\n\n"))
             while !streams.shouldEnd {
-                lastEventID = try await resolveStartID(lastEventID)
-                let events = lastEventID == nil ? [] : try await events(after: lastEventID, limit: 1_000) ?? []
+                let events = try await nextEvents(after: &lastEventID, for: client.grant)
                 for event in events {
                     try await writer.write(
                         StateStreams.message(
                             id: event.id, event: event.kind.rawValue, data: try JSON.encode(event)))
-                    lastEventID = event.id
                 }
                 idlePolls = events.isEmpty ? idlePolls + 1 : 0
                 if idlePolls >= StateStreams.keepAlivePollCount {

@@ -4,6 +4,10 @@
 /// although none is authoritative, and no outdated copy or token file can restore a revoked token.
 package struct TokenLedger: Hashable, Sendable, Codable {
     package struct Token: Hashable, Sendable, Codable {
+        /// A metrics token is stored as a read token with this prefix, which no key has because keys contain no NUL.
+        /// Release 0.6.0 therefore loads such a token, and lets it read no key.
+        package static let metricsPrefix = "\0metrics"
+
         package var name: String
         /// The token's hash in lowercase hexadecimal. It identifies the token, because names can be reused.
         package var sha256: String
@@ -19,7 +23,14 @@ package struct TokenLedger: Hashable, Sendable, Codable {
             self.sha256 = sha256.lowercased()
             self.rights = rights
             self.prefix = prefix
+            // No edit outranks this revision, so an older token file cannot give the token access to keys again.
+            if isForMetrics { revision = .max }
         }
+
+        package var isForMetrics: Bool { rights == "read" && prefix == Self.metricsPrefix }
+
+        /// The permission and the prefix as users specify them.
+        package var scope: (rights: String, prefix: String) { isForMetrics ? ("metrics", "") : (rights, prefix) }
 
         /// The first 16 digits of the hash, by which `TokenLedger.revoked` identifies the token.
         package var fingerprint: String { String(sha256.prefix(16)) }

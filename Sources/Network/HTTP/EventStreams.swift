@@ -1,7 +1,7 @@
 internal import HTTPTypes
 package import HummingbirdCore
 internal import KVLimits
-internal import KVSecurity
+package import KVSecurity
 package import NIOCore
 internal import Synchronization
 
@@ -11,7 +11,7 @@ package final class EventStreams: Sendable {
 
     /// The client of a stream: its permissions, and a check for whether its token is still valid.
     package struct Client: Sendable {
-        let grant: Grant
+        package let grant: Grant
         let isStillGranted: @Sendable () -> Bool
 
         /// A client on a server that requires no tokens.

@@ -7,6 +7,8 @@ package enum RequiredAccess: Hashable, Sendable {
     /// No token is required. The health probes of container platforms send no token, and these routes reveal almost
     /// nothing.
     case unauthenticated
+    /// Any valid token, even one for metrics alone. The response must reveal no key and no other token.
+    case anyToken
     /// Requires read permission for GET and HEAD, and the permission `otherMethods` for all other methods.
     case read(otherMethods: Grant.Rights)
     /// Admin permission for every method.
@@ -18,7 +20,7 @@ package enum RequiredAccess: Hashable, Sendable {
     /// - Throws: 403 when the grant is not sufficient.
     func check(_ grant: Grant, _ method: HTTPRequest.Method) throws(Problem) {
         switch self {
-        case .unauthenticated: break
+        case .unauthenticated, .anyToken: break
         case .read(let rights): try grant.check(method == .get || method == .head ? .read : rights)
         case .admin: try grant.check(Grant.Rights.admin)
         case .clusterProcess:

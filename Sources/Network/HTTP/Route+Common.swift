@@ -12,16 +12,16 @@ extension Route {
         try JSON.response(StatusDocument(status: "alive"))
     }
 
-    package static let version = get("/version") { _ in
+    package static let version = get("/version", access: .anyToken) { _ in
         try JSON.response(VersionDocument(version: KVVersion.current, protocol: KVVersion.httpProtocol))
     }
 
     /// Returns the sender's permissions.
-    package static let whoAmI = get("/whoami") { request in
+    package static let whoAmI = get("/whoami", access: .anyToken) { request in
         try JSON.response(
             PermissionsDocument(
                 name: request.grant.name, rights: request.grant.rights.rawValue,
-                prefix: String(decoding: request.grant.prefix, as: UTF8.self)))
+                prefix: request.grant.rights == .metrics ? "" : String(decoding: request.grant.prefix, as: UTF8.self)))
     }
 
     /// The OpenAPI document, which describes every endpoint of every server.

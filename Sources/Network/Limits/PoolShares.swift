@@ -36,5 +36,5 @@ package struct PoolShares: Sendable {
 extension Grant {
     /// The name under which `PoolShares` tracks this client: the token's name if the token is read-only, and otherwise
     /// `nil`.
-    package var readOnlyTokenName: String? { rights == .read && !isProcess ? name : nil }
+    package var readOnlyTokenName: String? { rights <= .read && !isProcess ? name : nil }
 }

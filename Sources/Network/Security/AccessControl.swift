@@ -62,8 +62,7 @@ public final class AccessControl: Sendable {
         var tokens: [String: [KnownToken]] = [:]
         for entry in entries {
             guard let digest = entry.digest else { continue }
-            let grant = Grant(name: entry.name, rights: entry.rights, prefix: Array((entry.prefix ?? "").utf8))
-            tokens[entry.name, default: []].append(KnownToken(digest: digest, grant: grant))
+            tokens[entry.name, default: []].append(KnownToken(digest: digest, grant: entry.grant))
         }
         return tokens
     }

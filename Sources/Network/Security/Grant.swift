@@ -2,7 +2,9 @@
 public struct Grant: Hashable, Sendable {
     /// A permission level. Each level includes the previous levels.
     public enum Rights: String, CaseIterable, Comparable, Codable, Sendable {
-        /// Allows reading values, listing and watching keys, and viewing the cluster's state.
+        /// Allows reading `/metrics` and `/health`, and gives access to no key.
+        case metrics
+        /// Also allows reading values, listing and watching keys, and viewing the cluster's state.
         case read
         /// Also allows puts, deletes and increments.
         case write
@@ -13,9 +15,10 @@ public struct Grant: Hashable, Sendable {
 
         private var rank: Int {
             switch self {
-            case .read: 0
-            case .write: 1
-            case .admin: 2
+            case .metrics: 0
+            case .read: 1
+            case .write: 2
+            case .admin: 3
             }
         }
     }
@@ -27,6 +30,9 @@ public struct Grant: Hashable, Sendable {
         case all
     }
 
+    /// No key contains the byte 0xFF.
+    private static let prefixOfNoKey: [UInt8] = [0xFF]
+
     /// The name of the token or the process, for display.
     public let name: String
     public let rights: Rights
@@ -36,6 +42,9 @@ public struct Grant: Hashable, Sendable {
     /// Where the request came from, for display: an IP address, possibly with a port; empty if it is unknown. It is not
     /// a permission, so comparisons ignore it.
     package var address: String = ""
+    /// Whether the request has asked to write the internal records of Redis databases. This guards against mistakes,
+    /// and is not a permission, so comparisons ignore it.
+    package var writesInternalRecords: Bool = false
 
     private init(name: String, rights: Rights, prefix: [UInt8], processes: Processes) {
         self.name = name
@@ -44,9 +53,10 @@ public struct Grant: Hashable, Sendable {
         self.processes = processes
     }
 
-    /// The grant of a token.
+    /// The grant of a token. With `.metrics`, it covers no key, whatever `prefix` is.
     public init(name: String, rights: Rights, prefix: [UInt8] = []) {
-        self.init(name: name, rights: rights, prefix: prefix, processes: .none)
+        self.init(
+            name: name, rights: rights, prefix: rights == .metrics ? Self.prefixOfNoKey : prefix, processes: .none)
     }
 
     /// The grant of a cluster process whose certificate has these names. The process may read the cluster's state, and
@@ -55,8 +65,8 @@ public struct Grant: Hashable, Sendable {
         Grant(name: names.first ?? "", rights: .read, prefix: [], processes: .named(names))
     }
 
-    /// A grant that covers no key, because no key contains the byte 0xFF.
-    public static let nothing = Grant(name: "", rights: .read, prefix: [0xFF], processes: .none)
+    /// A grant that covers no key.
+    public static let nothing = Grant(name: "", rights: .read, prefix: prefixOfNoKey, processes: .none)
 
     /// A grant that permits every request, for servers that require no tokens.
     public static let everything = Grant(name: "", rights: .admin, prefix: [], processes: .all)

@@ -13,7 +13,7 @@ extension TokenLedger {
             guard isHexadecimal(token.sha256, count: 2 * SHA256.byteCount) else {
                 return "sha256 of \"\(token.name)\" is not 64 lowercase hexadecimal digits"
             }
-            guard let rights = Grant.Rights(rawValue: token.rights) else {
+            guard let rights = Grant.Rights(rawValue: token.rights), rights != .metrics else {
                 return "rights of \"\(token.name)\" must be read, write or admin"
             }
             guard rights != .admin || token.prefix.isEmpty else {

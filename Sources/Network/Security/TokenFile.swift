@@ -9,14 +9,15 @@ public struct TokenFile: Sendable {
         public var name: String
         /// The SHA-256 hash of the whole token, in hexadecimal digits.
         public var sha256: String
+        /// Never `.metrics`, which is stored as `.read` with a reserved prefix.
         public var rights: Grant.Rights
         /// The key prefix to which the token is restricted, if any.
         public var prefix: String?
 
         public init(_ token: AccessToken, name: String, rights: Grant.Rights, prefix: String?) {
             self.name = name
-            self.rights = rights
-            self.prefix = prefix
+            self.rights = max(rights, .read)
+            self.prefix = rights == .metrics ? TokenLedger.Token.metricsPrefix : prefix
             sha256 = AccessToken.hexadecimalHash(token.text)
         }
     }
@@ -59,6 +60,12 @@ public struct TokenFile: Sendable {
             }
             guard entry.digest != nil else {
                 throw SecurityError(path: path, "sha256 of \"\(entry.name)\" is not 64 hexadecimal digits")
+            }
+            guard entry.rights != .metrics else {
+                throw SecurityError(
+                    path: path,
+                    #"rights of "\#(entry.name)" is invalid; a metrics token has "rights": "read", "#
+                        + #""prefix": "\u0000metrics""#)
             }
             guard entry.rights != .admin || (entry.prefix ?? "").isEmpty else {
                 throw SecurityError(
@@ -112,6 +119,10 @@ public struct TokenFile: Sendable {
 }
 
 extension TokenFile.Entry {
+    var grant: Grant {
+        Grant(name: name, rights: token.isForMetrics ? .metrics : rights, prefix: Array((prefix ?? "").utf8))
+    }
+
     /// The hash as bytes; `nil` if `sha256` is not 64 hexadecimal digits.
     var digest: [UInt8]? {
         let digits = Array(sha256.utf8)

@@ -56,8 +56,8 @@ extension Routes {
             .liveness, .version, .whoAmI, .openAPI,
             .get("/readyz", access: .unauthenticated, respond: status.ready),
             Route("/top", label: "other", access: readOrWrite, respond: TopEndpoint(service: service).respond),
-            .get("/health", respond: status.health),
-            .get("/metrics", respond: status.metrics),
+            .get("/health", access: .anyToken, respond: status.health),
+            .get("/metrics", access: .anyToken, respond: status.metrics),
         ]
         let fallback = Route("/*", label: "other", access: readOrWrite, inputs: [:]) {
             throw ControllerPaths.notFound($0.path, node: service.name, controllerURL: controllerURL)

@@ -6,20 +6,31 @@ import KVSecurity
 
 /// The credentials that commands use, and the CAs that they trust.
 enum ClientSecurity {
-    /// The transport with the credentials from `KV_CA` and `KV_TOKEN`. Tokens are not accepted as arguments, because
-    /// other users of the machine can see arguments.
-    static let transportFromEnvironment = Result<Transport, CommandFailure> { () throws(CommandFailure) in
-        // A secret from a file often ends with the file's newline.
-        func value(_ name: String) -> String? {
-            TargetOptions.environmentVariable(name).map { $0.trimming(where: \.isNewline) }.flatMap {
-                $0.isEmpty ? nil : $0
-            }
-        }
+    /// Tokens are not accepted as arguments, because other users of the machine can see arguments.
+    static let environmentToken: String? = variable("KV_TOKEN")
+
+    /// The transport with the credentials from `KV_CA` and `KV_TOKEN`.
+    static let transportFromEnvironment: Result<Transport, CommandFailure> = transport(token: environmentToken)
+
+    /// Returns a transport that sends `token`, and trusts `KV_CA`.
+    static func transport(token: String?) -> Result<Transport, CommandFailure> {
         do throws(StoreError) {
-            return Transport(try Access(token: value("KV_TOKEN"), authority: value("KV_CA")), isTracingEnabled: false)
+            return .success(Transport(try Access(token: token, authority: variable("KV_CA")), isTracingEnabled: false))
         } catch {
-            throw CommandFailure(.error, error.message)
+            return .failure(CommandFailure(.error, error.message))
         }
+    }
+
+    /// A secret from a file often ends with the file's newline.
+    private static func variable(_ name: String) -> String? {
+        TargetOptions.environmentVariable(name).map { $0.trimming(where: \.isNewline) }.flatMap {
+            $0.isEmpty ? nil : $0
+        }
+    }
+
+    /// Like `transportFromEnvironment`, for requests that may write the internal records of Redis databases.
+    static let transportForInternalRecords: Result<Transport, CommandFailure> = transportFromEnvironment.map {
+        Transport($0.access, isTracingEnabled: false, writesInternalRecords: true)
     }
 
     /// Returns the transport for a process that belongs to `cluster`. It uses the cluster's certificates and no token.

@@ -1,12 +1,13 @@
 import ArgumentParser
 import KVDocuments
+import KVProtocols
 import KVSecurity
 
 /// `kv security rotate`
 struct RotateToken: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "rotate", abstract: "Replace a token with one of the same permissions and prefix, and print it.",
-        discussion: "The old token is revoked immediately, unless you add --overlap.")
+        discussion: "The old token is revoked once the new one is printed, unless you add --overlap.")
 
     // There is no --config: a machine's files may have an outdated scope, and miss the token that is valid now.
     @OptionGroup var target: TargetOptions
@@ -29,11 +30,10 @@ struct RotateToken: AsyncParsableCommand {
         }
         let prefix: String? = old.prefix.isEmpty ? nil : old.prefix
         let reminder: String = name == "admin" ? ". Save it in admin.token, which this command does not change" : ""
+        try await store.add(name, rights: rights, prefix: prefix, revoking: overlap ? [] : tokens)
         guard overlap else {
-            try await store.add(name, rights: rights, prefix: prefix)
             return Output.note("revoked \(counted(tokens.count, "old token")); the new one has \(old.scope)\(reminder)")
         }
-        try await store.addAlongside(name, rights: rights, prefix: prefix)
         let others: String = tokens.count == 1 ? "one" : "ones"
         Output.note("the new token has \(old.scope)\(reminder). Once all clients use it, revoke the old \(others):")
         for id in tokens.compactMap(\.id) {
@@ -43,10 +43,17 @@ struct RotateToken: AsyncParsableCommand {
 }
 
 extension TokensDocument.Token {
-    var scope: String { Self.scope(rights: rights, prefix: prefix) }
+    var isForMetrics: Bool { rights == Grant.Rights.metrics.rawValue }
 
-    static func scope(rights: String, prefix: String) -> String {
-        "\(rights) permission for "
+    var scope: String {
+        if isForMetrics { return "metrics permission" }
+        return "\(rights) permission for "
             + (prefix.isEmpty ? "all keys" : "the prefix \(ImportReport.quoted(Array(prefix.utf8)))")
+    }
+
+    /// Whether this is the token in `KV_TOKEN`.
+    var isInUse: Bool {
+        guard let id, let token = ClientSecurity.environmentToken else { return false }
+        return SHA256.hexDigest(Array(token.utf8)).hasPrefix(id)
     }
 }

@@ -55,6 +55,7 @@ struct Security: AsyncParsableCommand {
 
         func run() async throws {
             let (cluster, directory) = try place.load()
+            try UnexpandedPath.check(cluster.securityDirectory ?? directory.path)
             try directory.create()
             try directory.makeAuthority(cluster: cluster.name)
             try directory.checkCAExpiry()
@@ -101,20 +102,21 @@ struct Security: AsyncParsableCommand {
     struct AddToken: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "add", abstract: "Create a token and print it. It cannot be shown again.",
-            discussion: "Replaces any existing token with the same name. To keep its scope, use `kv security rotate`.")
+            discussion: "To replace a token with one of the same scope, use `kv security rotate`.")
 
         @OptionGroup var options: TokenOptions
         @Argument(help: "The token's name: \(AccessToken.nameRequirements).") var name: String
         @Option(
             name: [.customLong("permissions"), .long],
-            help: ArgumentHelp("The token's permissions: read, write or admin.", valueName: "level"),
+            help: ArgumentHelp("The token's permissions: metrics, read, write or admin.", valueName: "level"),
             transform: AddToken.parsePermissions(from:)) var rights =
             Grant.Rights.read
         @Option(help: "Restrict the token to keys with this prefix.") var prefix: String?
+        @Flag(help: "Revoke any existing token with this name, once the new one is printed.") var force = false
 
         private static func parsePermissions(from text: String) throws -> Grant.Rights {
             guard let rights = Grant.Rights(rawValue: text) else {
-                throw ValidationError("expected read, write or admin")
+                throw ValidationError("expected metrics, read, write or admin")
             }
             return rights
         }
@@ -126,6 +128,9 @@ struct Security: AsyncParsableCommand {
             guard rights != .admin || prefix == nil else {
                 throw ValidationError("--prefix cannot be used with admin tokens, which apply to the whole cluster")
             }
+            guard rights != .metrics || prefix == nil else {
+                throw ValidationError("--prefix cannot be used with metrics tokens, which have access to no key")
+            }
             guard prefix != "" else {
                 throw ValidationError(
                     "--prefix is empty, possibly because a variable is unset; omit it to allow all keys")
@@ -134,21 +139,26 @@ struct Security: AsyncParsableCommand {
 
         func run() async throws {
             let store: any TokenStore = try options.store()
-            let replaced: [TokensDocument.Token] = try await store.tokens(named: name)
-            try await store.add(name, rights: rights, prefix: prefix)
-            let scope: String = TokensDocument.Token.scope(rights: rights.rawValue, prefix: prefix ?? "")
-            for old in Set(replaced.map(\.scope)).sorted() where old != scope {
-                Output.note(
-                    "warning: the scope of \(name) has changed from \(old) to \(scope). If that is a mistake, add it "
-                        + "again with --permissions and --prefix. `kv security rotate` keeps a token's scope")
+            let existing: [TokensDocument.Token] = try await store.tokens(named: name)
+            if let old = existing.first, !force {
+                throw CommandFailure(
+                    .error,
+                    """
+                    cannot add \(name): a token with this name exists, and has \(old.scope). Choose another name, keep \
+                    that scope with `kv security rotate \(name)`, or add --force to replace the token
+                    """)
             }
+            try await store.add(name, rights: rights, prefix: prefix, revoking: existing)
         }
     }
 
     struct RemoveToken: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
             commandName: "remove", abstract: "Revoke a token.",
-            discussion: "If several tokens have the name, all are revoked, unless --id selects one.",
+            discussion: """
+                If several tokens have the name, all are revoked, unless --id selects one. The command fails unless \
+                every process confirms the revocation within --timeout, which here defaults to 15s.
+                """,
             aliases: ["revoke", "rm"])
 
         @OptionGroup var options: TokenOptions
@@ -169,14 +179,10 @@ struct Security: AsyncParsableCommand {
         func run() async throws {
             let tokens: [TokensDocument.Token] = try await options.store().list()
             let needsIDs: Bool = Set(tokens.map(\.name)).count < tokens.count
-            let currentTokenHash: String? = ProcessInfo.processInfo.environment["KV_TOKEN"].map {
-                SHA256.hexDigest(Array($0.utf8))
-            }
             var table = needsIDs ? Table("token", "permissions", "keys", "id") : Table("token", "permissions", "keys")
             for token in tokens {
-                let keys: String = token.prefix.isEmpty ? "all" : "\(token.prefix)…"
-                let id: String =
-                    token.id.map { currentTokenHash?.hasPrefix($0) == true ? "\($0) (KV_TOKEN)" : $0 } ?? "-"
+                let keys: String = token.isForMetrics ? "none" : token.prefix.isEmpty ? "all" : "\(token.prefix)…"
+                let id: String = token.id.map { token.isInUse ? "\($0) (KV_TOKEN)" : $0 } ?? "-"
                 if needsIDs {
                     table.add(token.name, token.rights, keys, id)
                 } else {

@@ -67,7 +67,12 @@ struct Status: AsyncParsableCommand {
     private func show(_ response: ServerResponse, _ client: CommandClient) async throws {
         if output.output == .json, !probe { return response.printJSON() }
         let health = try client.decode(HealthDocument.self, from: response)
-        let nodes = try await client.fetchDocument("/nodes", as: NodesDocument.self)
+        let nodes: NodesDocument
+        do { nodes = try await client.fetchDocument("/nodes", as: NodesDocument.self) } catch {
+            // A metrics token may read only the health.
+            guard error.problemCode == "forbidden", !probe else { throw error }
+            return print(health, nil)
+        }
         if output.output != .json { print(health, nodes) }
         guard probe else { return }
         let report: ProbeReport = try await runProbe(nodes, client)
@@ -93,7 +98,7 @@ struct Status: AsyncParsableCommand {
         return try await ClusterProbe(map: map, target: target, server: try await client.currentEndpoint()).run()
     }
 
-    private func print(_ health: HealthDocument, _ nodes: NodesDocument) {
+    private func print(_ health: HealthDocument, _ nodes: NodesDocument?) {
         Output.line("cluster \(Terminal.printable(health.cluster)): \(health.verdict), map \(health.mapEpoch)")
         for line in health.reasons + (health.notes ?? []) { Output.line("  \(Terminal.printable(line))") }
         let partitions = health.partitions
@@ -108,7 +113,7 @@ struct Status: AsyncParsableCommand {
                 "controller: \(health.active ?? (hasPartialView ? "unknown" : "none")), replicated on \(replicas.joined(separator: ", "))"
             Output.line(Terminal.printable(line) + (health.controllerMoving == true ? " (moving)" : ""))
         }
-        nodes.table.print()
+        nodes?.table.print()
         guard let advice = health.advice else { return }
         (["what to do:"] + advice.flatMap { $0.lines(for: target) }).forEach(Output.line)
     }

@@ -9,11 +9,10 @@ import KVSecurity
 /// The tokens that `kv security` manages, either through the admin API or in a local file.
 protocol TokenStore {
     func list() async throws -> [TokensDocument.Token]
-    /// The tokens that `add` would revoke.
     func tokens(named name: String) async throws -> [TokensDocument.Token]
-    /// Creates a token and prints it.
-    func add(_ name: String, rights: Grant.Rights, prefix: String?) async throws
-    /// Revokes the tokens with this name.
+    /// Creates a token, prints it, and only then revokes `old`, which are tokens with the same name.
+    func add(_ name: String, rights: Grant.Rights, prefix: String?, revoking old: [TokensDocument.Token]) async throws
+    /// Revokes the tokens with this name. Like every revocation, it throws unless all processes confirm it.
     /// - Parameter id: if not `nil`, only the token with this ID is revoked.
     func revoke(_ name: String, id: String?) async throws
     func fetchBackup() async throws -> TokenLedger
@@ -30,15 +29,21 @@ struct TokenOptions: ParsableArguments {
         let hasConfigurationFile = place.source.path(place.source.overrides()) != nil
         if target.url != nil || !hasConfigurationFile && target.urls != nil { return ClusterTokens(target) }
         let (cluster, directory) = try place.load()
-        let backends = cluster.nodes.map(\.backend) + [cluster.controller?.backend].compactMap { $0 }
-        return LocalTokens(path: directory.tokens, dataDirectories: backends.map(\.path))
+        return LocalTokens(
+            path: directory.tokens, dataDirectories: cluster.processDirectories.map(\.path),
+            revocation: LocalRevocation(cluster: cluster, path: directory.tokens, timeout: target.revocationTimeout))
     }
+}
+
+extension TargetOptions {
+    /// How long to wait until every process has confirmed a revocation, which takes several heartbeats.
+    fileprivate var revocationTimeout: Duration { .milliseconds(requestedTimeout?.milliseconds ?? 15_000) }
 }
 
 /// Manages tokens through the admin API.
 struct ClusterTokens: TokenStore {
     private let target: TargetOptions
-    private let client: CommandClient
+    private var client: CommandClient
 
     init(_ target: TargetOptions) {
         self.target = target
@@ -49,22 +54,64 @@ struct ClusterTokens: TokenStore {
         try await client.fetchDocument("/tokens", as: TokensDocument.self).tokens
     }
 
-    func add(_ name: String, rights: Grant.Rights, prefix: String?) async throws {
-        try await changeTokens(.post, name, [("rights", rights.rawValue), ("prefix", prefix)])
-    }
-
     func tokens(named name: String) async throws -> [TokensDocument.Token] {
         try await waitUntilTokensAreCollected().filter { $0.name == name }
     }
 
-    /// Like `add`, but the other tokens with this name stay valid.
-    func addAlongside(_ name: String, rights: Grant.Rights, prefix: String?) async throws {
-        let token = AccessToken(name: name)
-        _ = try await restore(TokenFile([.init(token, name: name, rights: rights, prefix: prefix)]).ledger)
-        Output.line(token.text)
+    func add(_ name: String, rights: Grant.Rights, prefix: String?, revoking old: [TokensDocument.Token]) async throws {
+        let all: [TokensDocument.Token] = try await waitUntilTokensAreCollected()
+        guard rights == .admin || all.contains(where: { $0.rights == "admin" && !old.contains($0) }) else {
+            throw CommandFailure(.error, "this would leave no admin token; add another admin token first")
+        }
+        let (token, change) = try await create(name, rights, prefix, isNameInUse: all.contains { $0.name == name })
+        do { try TokenDelivery.print(token) } catch let failure {
+            let id = String(SHA256.hexDigest(Array(token.utf8)).prefix(16))
+            do { _ = try await send(.delete, name, [("id", id)]) } catch {
+                Output.note("cannot revoke the unused token; run `kv security remove \(name) --id \(id)`")
+            }
+            throw failure
+        }
+        try await waitUntilApplied(change, isRevocation: false)
+        var revoker: ClusterTokens = self
+        if rights == .admin, old.contains(where: \.isInUse) { revoker.authenticate(with: token) }
+        var lastChange: TokensDocument?
+        // A revoked token can send no further request, so the caller's own is the last.
+        for each in old.filter({ !$0.isInUse }) + old.filter(\.isInUse) {
+            do { lastChange = try await revoker.send(.delete, name, [("id", each.id ?? "")]) } catch {
+                Output.note("the new token is valid, but the old one may be too; check with `kv security list`")
+                throw error
+            }
+        }
+        if let lastChange { try await revoker.waitUntilApplied(lastChange, isRevocation: true) }
     }
 
-    func revoke(_ name: String, id: String?) async throws { try await changeTokens(.delete, name, [("id", id)]) }
+    /// Creates a token without revoking any other.
+    private func create(_ name: String, _ rights: Grant.Rights, _ prefix: String?, isNameInUse: Bool) async throws
+        -> (token: String, change: TokensDocument)
+    {
+        // `POST /tokens` would revoke the other tokens with this name.
+        if isNameInUse {
+            let token = AccessToken(name: name)
+            let entry = TokenFile.Entry(token, name: name, rights: rights, prefix: prefix)
+            return (token.text, try await merge(TokenFile([entry]).ledger))
+        }
+        let change = try await send(.post, name, [("rights", rights.rawValue), ("prefix", prefix)])
+        guard let token = change.token else {
+            throw CommandFailure(.error, "the response has no token; check that the URL leads to the cluster")
+        }
+        return (token, change)
+    }
+
+    private mutating func authenticate(with token: String) {
+        let transport = ClientSecurity.transport(token: token)
+        client = CommandClient(
+            target.endpoints.map { Endpoint(url: $0.url, timeout: $0.timeout, transport: transport) }, to: .controller)
+    }
+
+    func revoke(_ name: String, id: String?) async throws {
+        try await waitUntilTokensAreCollected()
+        try await waitUntilApplied(send(.delete, name, [("id", id)]), isRevocation: true)
+    }
 
     func fetchBackup() async throws -> TokenLedger {
         try await waitUntilTokensAreCollected()
@@ -72,23 +119,24 @@ struct ClusterTokens: TokenStore {
     }
 
     func restore(_ backup: TokenLedger) async throws -> Int {
-        try await waitUntilTokensAreCollected()
-        let response = try await client.request(
-            .post, "/tokens/restore", headers: [("content-type", "application/json")],
-            body: Array(JSONEncoder().encode(backup)))
-        let document = try client.decode(TokensDocument.self, from: response)
-        try await waitUntilApplied(document)
-        return document.tokens.count
+        let validIDs = Set(try await waitUntilTokensAreCollected().compactMap(\.id))
+        let change: TokensDocument = try await merge(backup)
+        try await waitUntilApplied(change, isRevocation: !validIDs.isDisjoint(with: backup.revoked))
+        return change.tokens.count
     }
 
-    private func changeTokens(_ method: Transport.Method, _ name: String, _ parameters: [(String, String?)])
-        async throws
+    private func merge(_ ledger: TokenLedger) async throws -> TokensDocument {
+        let response = try await client.request(
+            .post, "/tokens/restore", headers: [("content-type", "application/json")],
+            body: Array(JSONEncoder().encode(ledger)))
+        return try client.decode(TokensDocument.self, from: response)
+    }
+
+    private func send(_ method: Transport.Method, _ name: String, _ parameters: [(String, String?)]) async throws
+        -> TokensDocument
     {
-        try await waitUntilTokensAreCollected()
         let response = try await client.request(method, target.pathWithQuery("/tokens", [("name", name)] + parameters))
-        let document = try client.decode(TokensDocument.self, from: response)
-        if let token = document.token { Output.line(token) }
-        try await waitUntilApplied(document)
+        return try client.decode(TokensDocument.self, from: response)
     }
 
     /// Waits until the controller can list the tokens. In a new cluster, the controller first has to collect them from
@@ -100,14 +148,17 @@ struct ClusterTokens: TokenStore {
     }
 
     /// Waits, up to the timeout, for all processes to apply the change, so that a script can rely on it.
-    private func waitUntilApplied(_ response: TokensDocument) async throws {
+    /// - Throws: `CommandFailure` if a revocation is not confirmed by then.
+    private func waitUntilApplied(_ response: TokensDocument, isRevocation: Bool) async throws {
         var document = response
-        let deadline = ContinuousClock.now + .milliseconds(target.timeoutMilliseconds)
+        let deadline =
+            ContinuousClock.now + (isRevocation ? target.revocationTimeout : .milliseconds(target.timeoutMilliseconds))
         while !document.lagging.isEmpty, ContinuousClock.now < deadline {
             try await Task.sleep(for: .milliseconds(100))
             do {
                 document = try await client.fetchDocument("/tokens", as: TokensDocument.self)
             } catch {
+                if error.isTransient, ContinuousClock.now < deadline { continue }
                 // A 401 means that the caller has revoked its own token. In that case, the controller has already
                 // waited for the processes to apply the change before it responded.
                 if error.httpStatus != 401 { Output.note("cannot check the progress of the change: \(error.message)") }
@@ -115,10 +166,15 @@ struct ClusterTokens: TokenStore {
             }
         }
         guard !document.lagging.isEmpty else { return }
-        Output.note(
+        let names: String = document.lagging.joined(separator: ", ")
+        guard isRevocation else {
+            return Output.note("warning: the change is saved, but not yet confirmed by \(names)")
+        }
+        throw CommandFailure(
+            .error,
             """
-            warning: the change is saved, but not yet confirmed by \(document.lagging.joined(separator: ", ")); \
-            `kv status` shows the remaining nodes
+            the revocation is saved, but not confirmed by \(names), where the token may still be valid. It takes effect \
+            there once they reach the controller; `kv status` names them until then
             """)
     }
 }
@@ -128,14 +184,15 @@ struct ClusterTokens: TokenStore {
 private struct LocalTokens: TokenStore {
     let path: String
     let dataDirectories: [String]
+    let revocation: LocalRevocation
 
     /// Reads the copy of the cluster's tokens that each process on this machine keeps in its data directory.
-    private func readTokenReplicas(warns: Bool) -> [TokenReplica] {
+    private func readTokenReplicas() -> [TokenReplica] {
         Set(dataDirectories).sorted().compactMap { directory in
             do {
                 return try TokenReplica.read(TokenReplica.path(inDataDirectory: directory))
             } catch {
-                if warns { Output.note("warning: tokens added on other machines may be missing: \(error)") }
+                Output.note("warning: tokens added on other machines may be missing: \(error)")
                 return nil
             }
         }
@@ -151,7 +208,7 @@ private struct LocalTokens: TokenStore {
     /// has received any.
     private func receivedLedger(with file: TokenFile) -> TokenLedger? {
         var ledger: TokenLedger?
-        for var replica in readTokenReplicas(warns: true) {
+        for var replica in readTokenReplicas() {
             replica.importFile(file)
             ledger = replica.ledger.merging(ledger)
         }
@@ -178,7 +235,7 @@ private struct LocalTokens: TokenStore {
         if clusterLedger == nil {
             Output.note("copy \(path) to every machine of the cluster")
         } else {
-            try await waitForRevocation(of: currentLedger.tokens.filter { merged.revoked.contains($0.fingerprint) })
+            try await revocation.confirm(currentLedger.tokens.filter { merged.revoked.contains($0.fingerprint) })
         }
         guard skipped.isEmpty else {
             throw CommandFailure(
@@ -193,20 +250,24 @@ private struct LocalTokens: TokenStore {
 
     func list() throws -> [TokensDocument.Token] {
         validTokens(with: try TokenFile(path: path)).map {
-            .init(name: $0.name, rights: $0.rights, prefix: $0.prefix, id: $0.fingerprint)
+            .init(name: $0.name, rights: $0.scope.rights, prefix: $0.scope.prefix, id: $0.fingerprint)
         }
     }
 
     func tokens(named name: String) throws -> [TokensDocument.Token] { try list().filter { $0.name == name } }
 
-    func add(_ name: String, rights: Grant.Rights, prefix: String?) async throws {
+    func add(_ name: String, rights: Grant.Rights, prefix: String?, revoking old: [TokensDocument.Token]) async throws {
         var file = try TokenFile(path: path)
-        let (token, previousTokens) = (AccessToken(name: name), validTokens(with: file).filter { $0.name == name })
+        let (token, oldIDs) = (AccessToken(name: name), old.compactMap(\.id))
+        let previousTokens = validTokens(with: file).filter { oldIDs.contains($0.fingerprint) }
         file.revoke(previousTokens)
         file.set(.init(token, name: name, rights: rights, prefix: prefix))
-        try file.write(to: path)
-        Output.line(token.text)
-        try await waitForRevocation(of: previousTokens)
+        // The file holds one token for each name, so writing it also revokes the old one.
+        try TokenDelivery.print(token.text)
+        do { try file.write(to: path) } catch {
+            throw CommandFailure(.error, "the printed token is not valid: \(error)")
+        }
+        try await revocation.confirm(previousTokens)
     }
 
     func revoke(_ name: String, id: String?) async throws {
@@ -223,23 +284,6 @@ private struct LocalTokens: TokenStore {
                 .error, "there is no token '\(name)'\(suffix); run `kv security list` to see the names")
         }
         try file.write(to: path)
-        try await waitForRevocation(of: previousTokens)
-    }
-
-    /// Waits briefly for a process on this machine to pick up the revocation, and prints a warning if none does. A
-    /// revocation in a file that no running process reads must not look like a success.
-    private func waitForRevocation(of tokens: [TokenLedger.Token]) async throws {
-        guard let fingerprint = tokens.first?.fingerprint else { return }
-        for _ in 0..<30 {
-            let saved = readTokenReplicas(warns: false)
-            if saved.contains(where: { $0.ledger.revoked.contains(fingerprint) }) { return }
-            if saved.isEmpty { break }
-            try await Task.sleep(for: .milliseconds(100))
-        }
-        Output.note(
-            """
-            warning: no process on this machine has shared the revocation with the cluster; use --url, or copy \
-            \(path) to the cluster's machines
-            """)
+        try await revocation.confirm(previousTokens)
     }
 }

@@ -55,10 +55,26 @@ class ReplacingTests(Case):
         self.assertEqual(self.scope(third), ("write", "bill/"))
         self.await_token(second, valid=False)
         self.kv("security", "rotate", "billing", "--config", "outdated.json", fails="Unknown option")
-        token, note = self.shell("kv security add billing")
-        self.assertEqual(self.scope(token), ("read", ""))
-        self.assertRegex(note, "from write permission for the prefix .bill/. to read permission for all keys")
+        for options in ((), ("--config", "cluster.json")):
+            self.until(lambda: "bill/" in self.cluster.command("security", "list"), "the saved tokens")
+            self.kv("security", "add", "billing", *options, fails="add --force")
+        self.assertEqual(self.scope(third), ("write", "bill/"))
+        token = self.kv("security", "add", "billing", "--force")
+        self.assertEqual((self.scope(token), self.status(third, "worker1")), (("read", ""), 401))
         self.assertIn("2 valid tokens", self.shell("kv security save t && kv security restore <(cat t)")[1])
+
+    def test_a_token_is_revoked_only_after_its_replacement_is_delivered(self):
+        self.start(nodes=1, secure=True)
+        first, force = self.environment["KV_TOKEN"], "add admin --permissions admin --force"
+        self.kv("security", "add", "admin", "--force", fails="no admin token")
+        for command in ("rotate admin", force, f"{force} --config cluster.json", "add other"):
+            self.assertIn("cannot write the new token", self.shell(f"! kv security {command} >/dev/full")[1])
+            self.assertEqual([token["name"] for token in self.cluster.ask("/tokens")["tokens"]], ["admin"])
+            self.assertEqual(self.status(first, "worker1"), 200)
+        for command in ("rotate admin", force, f"{force} --config cluster.json"):
+            old = self.environment["KV_TOKEN"]
+            self.use(self.shell(f"kv security {command} --timeout 60s >new && cat new")[0])
+            self.assertEqual([self.status(each, "worker1") for each in (old, self.environment["KV_TOKEN"])], [401, 200])
 
     def test_certificates(self):
         self.start(nodes=1, secure=True).kill()

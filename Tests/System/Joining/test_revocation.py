@@ -20,6 +20,31 @@ class Revocation(Case):
         server.start()
         self.await_token(app, False)
 
+    def test_a_revocation_fails_until_every_process_has_confirmed_it(self):
+        cluster = self.start(nodes=2, secure=True)
+        tokens = [self.kv("security", "add", name, "--timeout", "60s") for name in "abcde"]
+        self.until(lambda: "\ne " in cluster.command("security", "list"), "the saved tokens")
+        fingerprint = next(token["id"] for token in cluster.ask("/tokens")["tokens"] if token["name"] == "d")
+        (self.folder / "saved.json").write_text(json.dumps({"tokens": [], "revoked": [fingerprint]}))
+        cluster.servers["worker2"].kill()
+        for command in (
+            "remove a",
+            "rotate b",
+            "add c --force",
+            "restore saved.json",
+            "remove e --config cluster.json",
+        ):
+            self.kv("security", *command.split(), "--timeout", "2s", fails="not confirmed")
+        cluster.servers["worker2"].start()
+        for token in tokens:
+            self.await_token(token, False)
+        self.kv("security", "remove", "b", "--config", "cluster.json", "--timeout", "60s")
+
+    def test_a_revocation_in_a_file_that_no_process_reads_fails(self):
+        self.start(nodes=1, secure=True).kill()
+        self.cluster.command("security", "add", "app")
+        self.kv("security", "remove", "app", "--config", "cluster.json", "--timeout", "1s", fails="Use --url")
+
     def test_a_wiped_node_while_no_controller_is_active(self):
         cluster = self.start(EmbeddedCluster, secure=True)
         admin = self.environment["KV_TOKEN"]

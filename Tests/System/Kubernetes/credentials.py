@@ -3,6 +3,8 @@
 import base64
 import time
 
+import load
+from harness.http import request
 from harness.waiting import eventually
 from store import from_manual
 
@@ -33,6 +35,14 @@ def isolation(store):
         store.run(f"{inside} sh -c 'test ! -e /secrets && test ! -e /tokens && test ! -e /api'")
     assert "restricted" in store.run("kubectl run unconfined --image=kvstore", fails=True)
     assert store.shell("echo hello | kv put greeting - >&2 && kv get greeting").strip() == "hello"
+
+
+def metrics_token(store):
+    """It reads metrics and no key, also if the first release of the chart gave it read permission."""
+    token = store.secret("kv-metrics")["token"]
+    assert request((load.SERVICE, 8000), "GET", "/metrics", {"Authorization": f"Bearer {token}"})[0] == 200
+    for pod in store.pods():
+        assert "has metrics permission" in store.kv("get", "fill/0", pod=pod, token=token, fails=True)
 
 
 def _backdate(store, days):

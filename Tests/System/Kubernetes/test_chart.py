@@ -304,15 +304,17 @@ class Scripts(unittest.TestCase):
             command, cwd=self.directory / "backups", env=environment, check=True, capture_output=True, text=True
         )
 
-    def token_file(self, *tokens):
-        rights = {"admin": "admin", "ops": "admin", "metrics": "read", "app": "write"}
+    def token_file(self, *tokens, is_narrow=True):
+        scopes = {"admin": {"rights": "admin"}, "ops": {"rights": "admin"}, "app": {"rights": "write"}}
+        scopes["metrics"] = {"rights": "read", "prefix": "\0metrics"} if is_narrow else {"rights": "read"}
         names = [token.split(".")[0] for token in tokens]
         hashes = [hashlib.sha256(token.encode()).hexdigest() for token in tokens]
-        return {"tokens": [{"name": n, "rights": rights[n], "sha256": h} for n, h in zip(names, hashes, strict=True)]}
+        return {"tokens": [{"name": n, **scopes[n], "sha256": h} for n, h in zip(names, hashes, strict=True)]}
 
-    def start_pod(self, first, admin, metrics, indent=None):
+    def start_pod(self, first, admin, metrics, indent=None, is_narrow=True):
         """Returns the token file that the node gets. `None` stands for a missing Secret."""
-        (self.directory / "secrets/tokens.json").write_text(json.dumps(self.token_file(*first), indent=indent))
+        stored = self.token_file(*first, is_narrow=is_narrow)
+        (self.directory / "secrets/tokens.json").write_text(json.dumps(stored, indent=indent))
         for role, token in (("admin", admin), ("metrics", metrics)):
             (self.directory / "tokens" / role).unlink(missing_ok=True)
             if token is not None:
@@ -332,6 +334,12 @@ class Scripts(unittest.TestCase):
         for indent in (None, 2):
             for admin, metrics, expected in cases:
                 self.assertEqual(self.start_pod(first, admin, metrics, indent), self.token_file(*expected))
+
+    def test_a_pod_narrows_a_metrics_token_that_may_read_keys(self):
+        first = ("admin.1", "app.1", "metrics.1")
+        for metrics in ("metrics.1", None):
+            self.assertEqual(self.start_pod(first, "admin.1", metrics, is_narrow=False), self.token_file(*first))
+        self.assertEqual(self.start_pod(first, "admin.1", "admin.1"), self.token_file(*first))
 
     def test_a_pod_with_an_empty_volume_never_falls_back_to_the_first_token(self):
         for admin in (None, "", "no token"):

@@ -65,7 +65,7 @@ class MonitoredCluster:
             {"redis": [{"listen": host_port(redis), "database": "redis", "timeout_ms": 60_000}]},
         )
         cls.cluster.command("security", "init")
-        token = cls.cluster.command("security", "add", "prometheus").strip()
+        token = cls.cluster.command("security", "add", "prometheus", "--permissions", "metrics").strip()
         SECURITY.use(security)
         cls.ports = [*(cls.cluster.http[name] for name in BACKENDS), *cls.control.values()]
         os.mkdir(f"{directory}/prometheus")

@@ -14,6 +14,7 @@ TOKENS = {
     "reader": ("--rights", "read", "--prefix", "{redis}"),
     "stranger": ("--rights", "write", "--prefix", "{other}"),
     "narrow": ("--rights", "write", "--prefix", "{redis}0/"),
+    "metrics": ("--permissions", "metrics"),
     "revoked": ("--rights", "write"),
 }
 
@@ -88,7 +89,7 @@ class SecurityTests(Case):
         self.assertEqual(self.writer.call("GET", "k"), b"secret")
 
     def test_a_token_must_cover_the_whole_database(self):
-        for name in ("stranger", "narrow"):
+        for name in ("stranger", "narrow", "metrics"):
             replies = self.anonymous().pipeline([["AUTH", self.tokens[name]], ["GET", "k"], ["DEL", "k"]])
             for reply in replies[1:]:
                 self.assertIsInstance(reply, Error)

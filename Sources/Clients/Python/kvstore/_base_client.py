@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import functools
 import os
-import warnings
 from collections.abc import Callable, Iterable
 from datetime import timedelta
 from typing import TYPE_CHECKING, Self
@@ -58,7 +57,8 @@ class _BaseClient:
             combine: if False, every call is a separate request, even if many calls run concurrently.
 
         Raises:
-            Invalid: an address, the token or the timeout is invalid.
+            Invalid: an address, the token or the timeout is invalid, or the token would be sent to another machine
+                without TLS.
             OSError: `ca` cannot be read.
         """
         timeout = _timeout(timeout)
@@ -71,7 +71,7 @@ class _BaseClient:
             raise Invalid("at least one address is required")
         for address in given:
             if token is not None and not address.is_private:
-                warnings.warn(f"the token is sent to {address} without TLS; use https://", stacklevel=2)
+                raise Invalid(f"cannot send the token to {address} in clear text; use https://")
         path = os.path.abspath(ca) if ca else None
         trust = _Trust(path)
         if any(address.is_encrypted for address in given):

@@ -89,10 +89,10 @@ class _Address(NamedTuple):
     @property
     def is_private(self) -> bool:
         """Whether requests use TLS or stay on this machine."""
-        if self.is_encrypted or self.host.lower() == "localhost":
+        if self.is_encrypted or self.host.lower() in ("localhost", "::1"):
             return True
         try:
-            return ipaddress.ip_address(self.host).is_loopback
+            return ipaddress.IPv4Address(self.host).is_loopback
         except ValueError:
             return False
 

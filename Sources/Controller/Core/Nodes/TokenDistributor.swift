@@ -97,9 +97,14 @@ struct TokenDistributor {
     func document(_ view: ClusterView) throws(ControllerError) -> TokensDocument {
         TokensDocument(
             tokens: try currentLedger(view).tokens.map {
-                .init(name: $0.name, rights: $0.rights, prefix: $0.prefix, id: $0.fingerprint)
+                .init(name: $0.name, rights: $0.scope.rights, prefix: $0.scope.prefix, id: $0.fingerprint)
             },
             lagging: laggingProcessNames(view))
+    }
+
+    /// The ledger's digest, if every process has applied and saved that ledger.
+    func confirmedDigest(_ view: ClusterView) -> String? {
+        collectedLedger != nil && laggingProcessNames(view).isEmpty ? ledger?.digest : nil
     }
 
     func notes(_ view: ClusterView) -> [String] {

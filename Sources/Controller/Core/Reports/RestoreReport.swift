@@ -83,9 +83,12 @@ enum RestoreReport {
     static func notes(_ events: [ClusterEvent], wall: Int) -> [String] {
         let oldest: String = ControllerClock.iso8601Text(ofWallMilliseconds: wall - lifetimeMilliseconds)
         return unfinishedStarts(in: events.filter { $0.audit?.time ?? "" > oldest }).map { start in
-            let keys: String = start.event.audit?.target.map { " (\($0))" } ?? ""
+            // Every token can read these notes, so they must not contain the prefix.
+            let scope: String = start.prefix.isEmpty ? "" : " (kv events --limit 1000 shows its prefix)"
+            let partitions: String = start.partitions.map { " (partitions=\($0))" } ?? ""
             return "The restore that started at \(start.time.prefix(19))Z has not reported that it is complete, so "
-                + "keys may be missing. If it is no longer running, repeat its kv snapshot restore command\(keys)"
+                + "keys may be missing. If it is no longer running, repeat its kv snapshot restore command"
+                + partitions + scope
         }
     }
 

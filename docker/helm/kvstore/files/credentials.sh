@@ -33,11 +33,18 @@ for role in admin metrics; do
             echo "Cannot save the $role token's hash, so the next start needs its Secret." >&2
     fi
     name=${current% *} hash=${current#* }
-    case $list in *"$hash"*) continue ;; esac
+    if [ $role = admin ]; then
+        admin_hash=$hash scope='"rights":"admin"'
+        case $list in *"$hash"*) continue ;; esac
+    else
+        # The list may let this token read keys. Narrowing it is permanent, so it must not be the admin token.
+        if [ "$hash" = "${admin_hash-}" ]; then continue; fi
+        scope='"rights":"read","prefix":"\\u0000metrics"'
+    fi
     if lists "$name"; then old=$name; else old=$role; fi
-    if [ $role = admin ]; then rights=admin; else rights=read; fi
-    entry="{\"name\":\"$name\",\"rights\":\"$rights\",\"sha256\":\"$hash\"}"
-    list=$(printf %s "$list" | sed -E "s/\{[^{}]*\"name\" *: *\"$old\"[^{}]*\}/$entry/")
+    case $list in *"$hash"*) match=$hash ;; *) match="\"name\" *: *\"$old\"" ;; esac
+    entry="{\"name\":\"$name\",$scope,\"sha256\":\"$hash\"}"
+    list=$(printf %s "$list" | sed -E "s/\{[^{}]*${match}[^{}]*\}/$entry/")
 done
 printf '%s\n' "$list" > tokens.json
 chmod 600 ca.crt tls.crt tls.key tokens.json

@@ -44,17 +44,19 @@
 
 {{- $tokens := dict }}
 {{- $entries := list }}
-{{- range $user, $rights := dict "admin" "admin" "metrics" "read" }}
+{{- /* This is the stored form of the permission `metrics`. */}}
+{{- $metrics := dict "rights" "read" "prefix" "\x00metrics" }}
+{{- range $user, $scope := dict "admin" (dict "rights" "admin") "metrics" $metrics }}
   {{- $token := dig "data" "token" "" (get $stored $user) | b64dec }}
   {{- /* An install without hooks creates no tokens, and the next upgrade completes it. */}}
   {{- if and (not $token) $stored.nodes (or $.Release.IsInstall (not (include "kvstore.needsBootstrap" $))) }}
-    {{- fail (printf "The Secret %s-%s has no token. Create it again with a token that has %s permission" $name $user $rights) }}
+    {{- fail (printf "The Secret %s-%s has no token. Create it again with a token that has %s permission" $name $user $user) }}
   {{- end }}
   {{- $token = $token | default (printf "%s.%s" $user (randBytes 32 | sha256sum)) }}
   {{- if ne (dig "data" "ca.crt" "" (get $stored $user)) (b64enc $ca.Cert) }}
     {{- $_ := set $tokens $user (dict "token" (b64enc $token) "ca.crt" (b64enc $ca.Cert)) }}
   {{- end }}
-  {{- $entries = append $entries (dict "name" $user "rights" $rights "sha256" (sha256sum $token)) }}
+  {{- $entries = append $entries (merge (dict "name" $user "sha256" (sha256sum $token)) $scope) }}
 {{- end }}
 {{- /* Each pod replaces these hashes with those of the current tokens. */}}
 {{- if not (hasKey $files "tokens.json") }}
