@@ -12,7 +12,8 @@ public struct StoreError: Error, Hashable, Sendable, CustomStringConvertible {
         /// The write was not applied and never will be, because the store could not accept it in time. It may be
         /// retried later.
         public static let notApplied = Kind(description: "not applied")
-        /// The write may take effect now, later or never. Read the key before you decide what to do.
+        /// The write may take effect now, later or never, or only a part of a batch or prefix delete was applied. Read
+        /// the key before you decide what to do.
         public static let outcomeUnknown = Kind(description: "outcome unknown")
         /// A read got no response in time. It may be retried later.
         public static let unavailable = Kind(description: "unavailable")
@@ -36,6 +37,8 @@ public struct StoreError: Error, Hashable, Sendable, CustomStringConvertible {
     public var mayHaveHappened: Bool
     /// For a conflict: the key's version; `nil` when it has no value.
     public var version: Version?
+    /// For a batch in which an operation failed: the results of all its operations, in order. Otherwise empty.
+    public var results: [BatchResult] = []
 
     public var description: String { message }
 

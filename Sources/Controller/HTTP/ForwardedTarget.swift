@@ -9,9 +9,13 @@ struct ForwardedTarget {
     let timeout: Duration
     /// Whether the query has a `stream` parameter.
     private(set) var requestsStream: Bool = false
+    /// Whether the query has a `cursor` or a `timeout`, with which a count or prefix delete returns one page.
+    private(set) var requestsPage: Bool = false
+    /// Whether the query sets `dry_run`.
+    private(set) var isDryRun: Bool = false
     /// The path and query, without the `node` parameter. A read with `consistency=local` keeps that parameter, so that
     /// the receiver can check that it is the intended node.
-    let uri: String
+    private(set) var uri: String
 
     /// Parses the request's query.
     /// - Parameter selectsNode: whether `node` picks the destination, instead of being an ordinary parameter.
@@ -33,7 +37,9 @@ struct ForwardedTarget {
                 continue
             case "stream": requestsStream = true
             case "consistency": isLocal = text == "local"
-            case "timeout": milliseconds = min(max(Int(text) ?? milliseconds, 0), 60_000)
+            case "timeout": (milliseconds, requestsPage) = (min(max(Int(text) ?? milliseconds, 0), 60_000), true)
+            case "cursor": requestsPage = true
+            case "dry_run": isDryRun = QueryParameters.boolean(spelled: text) == true
             default: break
             }
             forwardedPairs.append(pair)
@@ -50,6 +56,13 @@ struct ForwardedTarget {
         self.node = node
         timeout = .milliseconds(milliseconds)
         uri = ForwardedTarget.escape(String(request.path)) + (query.isEmpty ? "" : "?" + ForwardedTarget.escape(query))
+    }
+
+    /// This target with a `cursor` parameter.
+    func page(at cursor: String) -> ForwardedTarget {
+        var target: ForwardedTarget = self
+        target.uri += (uri.utf8.contains(UInt8(ascii: "?")) ? "&" : "?") + "cursor=" + cursor.percentEncoded
+        return target
     }
 
     private static let badEscape = Problem.badRequest(

@@ -43,6 +43,9 @@ final class RequestProxy: Sendable {
         let target = try ForwardedTarget(request)
         let nodes = try await candidates(target.node, isStream: policy.isStream)
         let body = try await request.body.collect(upTo: bodyLimit(of: request))
+        if let job = ForwardedPrefixJob(request, target, policy) {
+            return try await job.run { try await dispatch($0, anyOf: nodes) }
+        }
         let call = NodeCall(request, target, body, policy)
         // Check now that there is memory for the response, because a write can no longer be rejected once it is
         // forwarded.

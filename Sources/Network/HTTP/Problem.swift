@@ -28,6 +28,8 @@ package struct Problem: Error, Sendable {
     package var leader: String?
     /// The reasons why a node is not ready. Each message has its stable code at the same index of `codes`.
     package var reasons: (messages: [String], codes: [String])?
+    /// The work that a count or prefix delete did before it failed.
+    package var progress: PrefixPage?
 
     package init(
         _ status: HTTPResponse.Status, _ code: String, _ detail: String, outcome: Outcome? = nil, acked: Int? = nil,
@@ -65,6 +67,14 @@ package struct Problem: Error, Sendable {
         if let outcome {
             json.name("outcome")
             json.string(outcome.rawValue)
+        }
+        if let progress {
+            json.name("count")
+            json.integer(progress.count)
+            if let cursor = progress.nextCursor {
+                json.name("next_cursor")
+                json.string(cursor)
+            }
         }
         if let reasons {
             Self.write("reasons", reasons.messages, to: &json)

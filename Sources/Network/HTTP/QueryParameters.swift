@@ -42,7 +42,7 @@ package struct QueryParameters: Sendable {
     }
 
     /// The meaning of a Boolean parameter's value, in any letter case; `nil` if it is invalid.
-    static func boolean(spelled text: String) -> Bool? {
+    package static func boolean(spelled text: String) -> Bool? {
         switch text.lowercased() {
         case "true", "1", "": true
         case "false", "0": false

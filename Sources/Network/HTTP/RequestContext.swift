@@ -19,6 +19,9 @@ package struct RequestContext {
     package let id: String
     package let body: BodyReader
     private let channel: any Channel
+    private let shutdownState: ShutdownState
+    /// Whether long work should stop, because the server is shutting down or the connection is closed.
+    var shouldStop: Bool { shutdownState.isShuttingDown || !channel.isActive }
     /// The connection's event loop.
     package var loop: any EventLoop { channel.eventLoop }
     package var directStreamWriter: DirectStreamWriter? { DirectStreamWriter(channel) }
@@ -44,6 +47,7 @@ package struct RequestContext {
 
     init(_ request: Request, id: String, over channel: any Channel, serverState: SharedServerState) {
         self.channel = channel
+        shutdownState = serverState.shutdownState
         method = request.head.method
         headers = request.head.headerFields
         host = request.head.authority

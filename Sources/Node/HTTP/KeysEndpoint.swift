@@ -38,16 +38,18 @@ struct KeysEndpoint {
             text,
             allowed: [
                 "prefix", "start", "end", "delimiter", "limit", "cursor", "values", "preview", "node", "consistency",
-                "match",
+                "match", "partial",
             ])
         let preview = try query.integer("preview", in: ServiceLimits.previewLengthRange)
         let includesValues = try query.boolean("values") ?? (preview != nil)
         var listingQuery = ListingQuery(
             prefix: query.bytes("prefix") ?? [], delimiter: query.bytes("delimiter"),
             limit: try query.integer("limit", in: ServiceLimits.pageSizeRange) ?? KeysEndpoint.defaultLimit,
-            after: try KeysEndpoint.cursor(query), includesValues: includesValues, previewBytes: preview,
+            after: try Self.key(ofCursor: query.bytes("cursor") ?? []), includesValues: includesValues,
+            previewBytes: preview,
             isLocal: try query.parseIsLocalRead(service), range: try Self.range(query))
         listingQuery.pattern = try Self.pattern(query)
+        listingQuery.acceptsPartial = try query.boolean("partial") ?? false
         return (listingQuery, includesValues)
     }
 
@@ -65,9 +67,9 @@ struct KeysEndpoint {
         }
     }
 
-    /// Decodes the `cursor` parameter into the key after which to continue; `nil` if it is absent or empty.
-    static func cursor(_ query: QueryParameters) throws(Problem) -> Key? {
-        guard let text = query.bytes("cursor"), !text.isEmpty else { return nil }
+    /// Decodes a cursor into the key after which to continue; `nil` if it is empty.
+    static func key(ofCursor text: [UInt8]) throws(Problem) -> Key? {
+        guard !text.isEmpty else { return nil }
         do {
             guard let bytes = Base64.decodeURLSafe(text) else { throw KeyError.notUTF8 }
             return try Key(validating: bytes)

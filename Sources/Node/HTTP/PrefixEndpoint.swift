@@ -6,8 +6,8 @@ internal import KVOperations
 internal import KVProtocols
 internal import KVService
 
-/// `GET /count` and `DELETE /keys`, which count or delete the keys with a prefix. Each request does a bounded amount of
-/// work and returns a cursor for the rest.
+/// `GET /count` and `DELETE /keys`, which count or delete the keys with a prefix. A request with a `cursor` or a
+/// `timeout` does a bounded amount of work and returns a cursor for the rest. Any other request runs to its end.
 struct PrefixEndpoint {
     /// The cursor before the first key: a NUL, which no key contains. It is not the empty string, because many clients
     /// would mistake an empty cursor for the end of the keys.
@@ -33,38 +33,44 @@ struct PrefixEndpoint {
             throw Problem.badRequest(
                 "missing_parameter", "the prefix is missing or empty; to delete every key, add all=true")
         }
-        do {
-            return try await run(try query.boolean("dry_run") == true ? .dryRun : .delete, query, request)
-        } catch let error as ServiceError {
-            var problem = Problem(error)
-            problem.outcome = .notApplied
-            throw problem
-        }
+        return try await run(try query.boolean("dry_run") == true ? .dryRun : .delete, query, request)
     }
 
     private func run(
         _ action: KeyService.PrefixAction, _ query: QueryParameters, _ request: RequestContext
     ) async throws -> Response {
         try query.checkNode(service)
-        let start: PrefixProgress = try Self.decodeCursor(query)
+        // An empty cursor also asks for pages: it is how a client's loop starts.
+        guard query.bytes("cursor") == nil, query.bytes("timeout") == nil else {
+            return try await page(action, query, request, at: query.bytes("cursor") ?? []).response
+        }
+        return try await PrefixPage.runToEnd(request, deletes: action == .delete) { cursor in
+            try await page(action, query, request, at: Array(cursor.utf8))
+        }.response
+    }
+
+    private func page(
+        _ action: KeyService.PrefixAction, _ query: QueryParameters, _ request: RequestContext, at cursor: [UInt8]
+    ) async throws -> PrefixPage {
+        let start: PrefixProgress = try Self.decodeCursor(cursor)
         // No key follows this cursor. With it, the CLI announces a new delete that it then makes key by key.
         if start.after == .last { request.audit?.hasCursor = false }
-        let (progress, failure) = try await service.countOrDelete(
-            query.bytes("prefix") ?? [], range: try KeysEndpoint.range(query), after: start.after, pass: start.pass,
-            partition: start.partition, action, timeout: try query.timeout(), as: request.grant)
-        if let failure { throw StatusMapping.problem(ofPrefixOperation: failure) }
-        var json = JSONWriter(capacity: 128)
-        json.beginObject()
-        json.name("count")
-        json.integer(progress.count)
-        json.name("next_cursor")
-        if progress.isComplete {
-            json.null()
-        } else {
-            json.string(utf8: Self.encodeCursor(progress))
+        do {
+            let (progress, failure) = try await service.countOrDelete(
+                query.bytes("prefix") ?? [], range: try KeysEndpoint.range(query), after: start.after, pass: start.pass,
+                partition: start.partition, action, timeout: try query.timeout(), as: request.grant)
+            if let failure {
+                var problem = StatusMapping.problem(ofPrefixOperation: failure)
+                if progress.count > 0 { problem.progress = PrefixPage(count: progress.count, nextCursor: nil) }
+                throw problem
+            }
+            let next = progress.isComplete ? nil : String(decoding: Self.encodeCursor(progress), as: UTF8.self)
+            return PrefixPage(count: progress.count, nextCursor: next)
+        } catch let error as ServiceError {
+            var problem = Problem(error)
+            if action != .count { problem.outcome = .notApplied }
+            throw problem
         }
-        json.endObject()
-        return PreparedResponse(.ok, contentType: .json, body: json.finishBytes()).response
     }
 
     /// Encodes the last processed key as a cursor. If the delete takes two passes (see `PrefixPass`), a NUL and the
@@ -79,10 +85,10 @@ struct PrefixEndpoint {
         return bytes.isEmpty ? startCursor : Base64.encodeURLSafe(bytes)
     }
 
-    private static func decodeCursor(_ query: QueryParameters) throws -> PrefixProgress {
-        guard query.bytes("cursor") != startCursor else { return PrefixProgress() }
-        guard let bytes = query.bytes("cursor").flatMap({ Base64.decodeURLSafe($0) }), bytes.count >= 2, bytes[0] == 0
-        else { return PrefixProgress(after: try KeysEndpoint.cursor(query)) }
+    private static func decodeCursor(_ cursor: [UInt8]) throws -> PrefixProgress {
+        guard cursor != startCursor else { return PrefixProgress() }
+        guard let bytes = Base64.decodeURLSafe(cursor), bytes.count >= 2, bytes[0] == 0
+        else { return PrefixProgress(after: try KeysEndpoint.key(ofCursor: cursor)) }
         func key(at offset: Int) throws(Problem) -> Key? {
             guard bytes.count > offset else { return nil }
             do { return try Key(validating: Array(bytes[offset...])) } catch { throw KeysEndpoint.badCursor }

@@ -22,7 +22,7 @@ public final class KeyService: Sendable {
     package let backups: BackupService
 
     private let node: any NodeService
-    private let rules: RequestRules
+    let rules: RequestRules
     private let now: @Sendable () -> UInt64
     private let frontEndMetrics: FrontEndMetrics
     private let watchLimit: StreamLimit
@@ -33,6 +33,8 @@ public final class KeyService: Sendable {
     /// Limits concurrent listings with values. Each holds up to 4 MiB from each leader until the pages are merged.
     private let valueListings = ReadQueue(concurrency: 16)
     private let keyListings = ReadQueue(concurrency: 128)
+    /// Limits concurrent searches, so that they leave CPU time, and slots of the two queues above, to other requests.
+    private let searches = ReadQueue(concurrency: 8)
     /// Limits concurrent prefix scans. Each prefix delete has hundreds of operations in flight.
     private let prefixScans = ReadQueue(concurrency: 16)
     private let readOnlyBatches: ReadOnlyBatchLimiter = ReadOnlyBatchLimiter()
@@ -94,6 +96,9 @@ public final class KeyService: Sendable {
         _ operation: Operation, keepsExpiry: Bool = false, timeout: Int, as grant: Grant,
         to receiver: some ResultReceiver
     ) throws(ServiceError) {
+        guard !needsRootCheck(operation, grant) else {
+            return try submitAfterRootCheck(operation, keepsExpiry, timeout, grant, receiver)
+        }
         try start(operation, keepsExpiry, timeout, grant) { result in
             guard let large = self.reserveIfLarge(result, grant) else { return receiver.receive(result, lease: nil) }
             receiver.receive(large.result, lease: large.lease)
@@ -133,6 +138,7 @@ public final class KeyService: Sendable {
         if case .get(let key) = operation {
             return (await node.read(key, timeout: timeout) { lease.reserveOrReject($0) }, nil)
         }
+        try await rules.internalRecords.checkRoots(of: CollectionOfOne(operation), timeout: timeout, grant)
         let write = KeyWrite(
             node: node, operation: operation, keepsExpiry: keepsExpiry, isTraced: isTraced, timeout: timeout)
         return await write.run()
@@ -143,7 +149,9 @@ public final class KeyService: Sendable {
     package func setExpiry(
         of key: Key, to expiresAt: UInt64, _ condition: Condition, timeout: Int, as grant: Grant, lease: MemoryLease
     ) async throws(ServiceError) -> OperationResult {
-        try rules.check(.put(key, value: [], expiresAt: expiresAt, condition), timeout: timeout, grant)
+        let standInPut = Operation.put(key, value: [], expiresAt: expiresAt, condition)
+        try rules.check(standInPut, timeout: timeout, grant)
+        try await rules.internalRecords.checkRoots(of: CollectionOfOne(standInPut), timeout: timeout, grant)
         return await ExpiryChange(node: node, key: key, expiresAt: expiresAt, condition: condition)
             .run(timeout: timeout, lease: lease)
     }
@@ -185,6 +193,14 @@ public final class KeyService: Sendable {
         onStart: @escaping @Sendable (Result<BatchRun, ServiceError>) -> Void
     ) throws(ServiceError) {
         try rules.check(batch: operations, timeout: timeout, grant)
+        if operations.contains(where: { needsRootCheck($0, grant) }) {
+            return rules.internalRecords.checkRoots(
+                of: operations, timeout: timeout, grant, onError: { onStart(.failure($0)) }
+            ) { (checked: Grant) throws(ServiceError) in
+                try self.startBatch(
+                    operations, isOrdered: isOrdered, timeout: timeout, as: checked, lease: lease, onStart: onStart)
+            }
+        }
         // Reserve memory for the results first, because once a write has run, its result cannot be replaced by a
         // rejection.
         guard lease.reserveMore(operations.reduce(0) { $0 + ($1.key?.bytes.count ?? 0) + 128 }) else {
@@ -217,6 +233,7 @@ public final class KeyService: Sendable {
         session operations: [SessionOperation], ttl: Double, timeout: Int, as grant: Grant, lease: MemoryLease
     ) async throws(ServiceError) -> [SessionResult] {
         try rules.check(session: operations, ttl: ttl, timeout: timeout, grant)
+        try await rules.internalRecords.checkRoots(of: operations.map(\.standInPut), timeout: timeout, grant)
         guard lease.reserveMore(operations.reduce(0) { $0 + $1.key.bytes.count + 128 }) else {
             throw .responseBudgetExhausted
         }
@@ -230,11 +247,23 @@ public final class KeyService: Sendable {
     /// - Parameter encodingExpansion: the worst-case ratio of a value's encoded length to its raw length.
     package func transact(
         _ transaction: Transaction, timeout: Int, as grant: Grant, lease: MemoryLease, encodingExpansion: Int,
-        completion: @escaping @Sendable (Outcome) -> Void
+        completion: @escaping @Sendable (Result<Outcome, ServiceError>) -> Void
     ) throws(ServiceError) {
         try rules.check(transaction: transaction, timeout: timeout, grant)
+        if transaction.then.contains(where: { needsRootCheck($0, grant) })
+            || transaction.otherwise.contains(where: { needsRootCheck($0, grant) })
+        {
+            return rules.internalRecords.checkRoots(
+                of: transaction.then + transaction.otherwise, timeout: timeout, grant,
+                onError: { completion(.failure($0)) }
+            ) { [transaction] (checked: Grant) throws(ServiceError) in
+                try self.transact(
+                    transaction, timeout: timeout, as: checked, lease: lease, encodingExpansion: encodingExpansion,
+                    completion: completion)
+            }
+        }
         // A transaction without keys has no partition to go to. It succeeds, with no outcomes.
-        guard !transaction.keys.isEmpty else { return completion(.transacted(true, [])) }
+        guard !transaction.keys.isEmpty else { return completion(.success(.transacted(true, []))) }
         var transaction = transaction
         // `TransactionRun` sets the limit on the bytes that the transaction reads, because only `TransactionRun` checks
         // whether the other nodes can parse such a limit.
@@ -259,6 +288,7 @@ public final class KeyService: Sendable {
         _ action: PrefixAction, timeout: Int, as grant: Grant
     ) async throws(ServiceError) -> (PrefixProgress, failure: Outcome?) {
         try rules.check(prefix: prefix, isWrite: action != .count, timeout: timeout, grant)
+        if action != .count { try await rules.internalRecords.checkDelete(prefix: prefix, timeout: timeout, grant) }
         let scan = PrefixScan(node: node, prefix: prefix, range: range, timeout: timeout, admittedBy: prefixScans)
         try await prefixScans.enter(as: grant)
         defer { prefixScans.leave(as: grant) }
@@ -267,18 +297,22 @@ public final class KeyService: Sendable {
     }
 
     /// One page of keys in byte order. It can be short or empty even though more keys follow.
+    /// - Throws: `noPartition` if a partition is unavailable, unless the query accepts a partial page.
     package func list(
         _ query: ListingQuery, as grant: Grant, lease: MemoryLease
     ) async throws(ServiceError) -> Listing {
         try rules.check(listing: query, grant)
+        if query.pattern != nil { try await searches.enter(as: grant) }
+        defer { if query.pattern != nil { searches.leave(as: grant) } }
         let queue = query.includesValues ? valueListings : keyListings
         try await queue.enter(as: grant)
         defer { queue.leave(as: grant) }
         let listing = await Listing(query, from: node)
-        guard !listing.isEmpty || listing.unavailablePartitions.isEmpty else {
-            let count = listing.unavailablePartitions.count
-            let subject = count == 1 ? "1 partition is" : "\(count) partitions are"
-            throw ServiceError(.noPartition, "no keys were found, but \(subject) unavailable; retry later")
+        guard query.acceptsPartial || listing.unavailablePartitions.isEmpty else {
+            throw ServiceError(
+                .noPartition,
+                "cannot list all keys (unavailable partitions: \(listing.unavailablePartitions.count)); retry later, or "
+                    + "run `kv status` for the cause")
         }
         guard !query.includesValues || lease.reserveMore(listing.valueBytes) else { throw .responseBudgetExhausted }
         return listing

@@ -10,7 +10,9 @@ package struct Listing: Sendable {
     /// The maximum number of pages that one listing requests from the node. If groups or deleted keys use up all of
     /// those pages, the client continues at `next`.
     private static let maximumNodePages = 32
-    /// The time after which a search requests no further page, so that its client can show progress and cancel.
+    /// The time after which a listing requests no further page, so that it responds within its client's timeout.
+    private static let listingTime: Duration = .seconds(1)
+    /// The same for a search, whose client shows progress and can cancel. It also limits the matching of one page.
     private static let searchTime: Duration = .milliseconds(200)
 
     package private(set) var entries: [ListReply.Entry] = []
@@ -18,7 +20,7 @@ package struct Listing: Sendable {
     package private(set) var valueSizes: [Int] = []
     /// The groups, each including its delimiter.
     package private(set) var groups: [[UInt8]] = []
-    /// Unavailable partitions, whose keys are missing.
+    /// Unavailable partitions, whose keys are missing. `KeyService` returns none unless the query accepts that.
     package private(set) var unavailablePartitions: Set<PartitionID> = []
     private(set) var valueBytes = 0
     /// The number of keys that were compared with the query's pattern; `nil` if it has none.
@@ -44,7 +46,7 @@ package struct Listing: Sendable {
         limit = query.limit
         scannedCount = query.pattern == nil ? nil : 0
         after = query.after
-        let deadline: ContinuousClock.Instant? = pattern == nil ? nil : .now + Self.searchTime
+        let deadline = ContinuousClock.now + (pattern == nil ? Self.listingTime : Self.searchTime)
         for _ in 0..<Self.maximumNodePages {
             var request = ListRequest(
                 prefix: prefix, after: after,
@@ -54,32 +56,34 @@ package struct Listing: Sendable {
             if pattern == nil { request.trimming.delimiter = delimiter }
             // `truncate` looks at the byte after the preview.
             request.trimming.valueBytes = previewBytes.map { $0 + 1 }
-            add(await query.range.page(for: request, from: node))
-            guard hasMore, count < limit, needsAnotherPage else { return }
-            if let deadline, deadline <= .now { return }
+            let page: ListReply = await query.range.page(for: request, from: node)
+            add(page, matches: await pattern?.matches(of: page.entries, within: Self.searchTime))
+            // Each further page would wait for the unavailable partitions again.
+            guard hasMore, count < limit, needsAnotherPage, unavailablePartitions.isEmpty, .now < deadline else {
+                return
+            }
         }
     }
 
     /// The key after which the next page starts; `nil` at the end.
     package var next: Key? { hasMore ? after : nil }
-    /// Whether no key was found, not even one that the pattern excludes.
-    var isEmpty: Bool { count == 0 && scannedCount ?? 0 == 0 }
     private var count: Int { entries.count + groups.count }
 
-    private mutating func add(_ page: ListReply) {
+    /// - Parameter matches: in a search, whether each entry matches. The listing ends before any entry beyond these.
+    private mutating func add(_ page: ListReply, matches: [Bool]?) {
         unavailablePartitions.formUnion(page.incomplete)
         hasMore = page.resumeAfter != nil
         // With a preview, a page from the node fills up with complete values, but this listing keeps only their first
         // bytes and so still has space.
         needsAnotherPage = page.entries.isEmpty || previewBytes != nil || pattern != nil
-        for entry in page.entries {
-            if let pattern {
-                guard count < limit else {
+        for (index, entry) in page.entries.enumerated() {
+            if let matches {
+                guard count < limit, index < matches.count else {
                     hasMore = true
                     return
                 }
                 scannedCount? += 1
-                guard pattern.matches(entry.key.bytes) else {
+                guard matches[index] else {
                     after = max(after ?? entry.key, entry.key)
                     continue
                 }

@@ -16,6 +16,8 @@ package struct ListingQuery: Sendable {
     let range: KeyRange
     /// If set, other keys are skipped.
     package var pattern: KeyPattern?
+    /// Whether a page may lack the keys of unavailable partitions. Otherwise such a listing fails.
+    package var acceptsPartial = false
 
     package init(
         prefix: [UInt8] = [], delimiter: [UInt8]? = nil, limit: Int, after: Key? = nil, includesValues: Bool = false,

@@ -7,6 +7,9 @@ struct KeyReader: Sendable {
     let client: CommandClient
     let target: TargetOptions
     let node: String?
+    /// Whether a listing may return a page that lacks the keys of unavailable partitions. The caller must then report
+    /// that as a failure.
+    var acceptsPartialPages = false
 
     init(_ target: TargetOptions, node: String? = nil) {
         client = target.client(node: node)
@@ -32,18 +35,35 @@ struct KeyReader: Sendable {
         }
     }
 
-    /// Fetches one page of a listing. The page lacks the keys of any unavailable partitions.
+    /// Fetches one page of a listing.
+    /// - Throws: `CommandFailure` with the code `noQuorum` if a partition is unavailable, unless `acceptsPartialPages`.
     func list(
         _ prefix: String?, cursor: String?, limit: Int = List.keysPerPage, _ options: [(String, String?)] = []
     ) async throws -> (page: KeysDocument, response: ServerResponse) {
         let parameters: [(String, String?)] = [("prefix", prefix), ("limit", String(limit)), ("cursor", cursor)]
-        let response: ServerResponse = try await client.request(
-            .get, target.pathWithQuery("/keys", parameters + options + [("node", node)]))
-        return (try client.decode(KeysDocument.self, from: response), response)
+        let response: ServerResponse = try await requestPage(parameters + options + [("node", node)])
+        let page: KeysDocument = try client.decode(KeysDocument.self, from: response)
+        // Nodes of 0.6.0 return a partial page without being asked.
+        if !acceptsPartialPages { try Self.requireComplete(page) }
+        return (page, response)
+    }
+
+    /// Asks for a complete page first, because another endpoint may be able to reach all partitions.
+    private func requestPage(_ parameters: [(String, String?)]) async throws(CommandFailure) -> ServerResponse {
+        let failure: CommandFailure
+        do { return try await client.request(.get, target.pathWithQuery("/keys", parameters)) } catch {
+            guard acceptsPartialPages, error.problemCode == "no_partition" else { throw error }
+            failure = error
+        }
+        do {
+            return try await client.request(.get, target.pathWithQuery("/keys", parameters + [("partial", "true")]))
+        } catch {
+            // Nodes of 0.6.0 reject the parameter.
+            throw error.problemCode == "unknown_parameter" ? failure : error
+        }
     }
 
     /// Visits the pages of a listing until `body` returns `false`.
-    /// - Throws: `CommandFailure` with the code `noQuorum` after it has visited an incomplete page.
     func scan(
         _ prefix: String, after start: String? = nil, limit: Int = List.keysPerPage,
         _ options: [(String, String?)] = [], _ body: (KeysDocument) async throws -> Bool
@@ -52,12 +72,11 @@ struct KeyReader: Sendable {
         repeat {
             let page: KeysDocument = try await list(prefix, cursor: cursor, limit: limit, options).page
             guard try await body(page) else { return }
-            try Self.requireComplete(page)
             cursor = page.nextCursor
         } while cursor != nil
     }
 
-    static func requireComplete(_ page: KeysDocument) throws(CommandFailure) {
+    private static func requireComplete(_ page: KeysDocument) throws(CommandFailure) {
         guard !page.incomplete.isEmpty else { return }
         throw CommandFailure(
             .noQuorum,

@@ -42,7 +42,8 @@ struct List: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let reader: KeyReader = KeyReader(target, node: node)
+        var reader: KeyReader = KeyReader(target, node: node)
+        reader.acceptsPartialPages = true
         var remaining = limit ?? Int.max
         var cursor: String?
         var unavailablePartitions: Set<Int> = []
@@ -88,7 +89,7 @@ struct List: AsyncParsableCommand {
         if output.output == .table { table.print() }
         guard unavailablePartitions.isEmpty else {
             throw CommandFailure(
-                .error,
+                .noQuorum,
                 """
                 the list is incomplete: keys from \(counted(unavailablePartitions.count, "unavailable partition")) are \
                 missing; run `kv status` for details

@@ -46,9 +46,13 @@ struct ClusterWorkload: Sendable {
             }
             // Writes time out while a slow backend falls behind, so repeat them for as long as some succeed.
             while !pending.isEmpty {
-                let failed = zip(pending, try await store.batch(pending)).filter { $0.1.error != nil }
-                if failed.count == pending.count, let error = failed.first?.1.error { throw error }
-                pending = failed.map(\.0)
+                do throws(StoreError) {
+                    _ = try await store.batch(pending)
+                    pending = []
+                } catch {
+                    guard error.results.contains(where: { $0.error == nil }) else { throw error }
+                    pending = zip(pending, error.results).filter { $0.1.error != nil }.map(\.0)
+                }
             }
         }
     }

@@ -178,9 +178,7 @@ struct ImportWriter: Sendable {
     private func read(_ writes: [Write]) async throws(StoreError) -> [Entry?] {
         // A single get goes straight to the leader, and returns the value without encoding it.
         if writes.count == 1 { return [try await store.get(writes[0].entry.key.description)] }
-        let results = try await store.batch(writes.map { .get($0.entry.key.description) })
-        for result in results { if let error = result.error { throw error } }
-        return results.map(\.entry)
+        return try await store.batch(writes.map { .get($0.entry.key.description) }).map(\.entry)
     }
 
     private func matches(_ stored: Entry, _ entry: ImportEntry) -> Bool {

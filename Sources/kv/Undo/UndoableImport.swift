@@ -71,10 +71,7 @@ extension StoreClient {
         let batchSize = 128
         for start in stride(from: 0, to: keys.count, by: batchSize) {
             let results: [BatchResult] = try await batch(keys[start...].prefix(batchSize).map { .get($0.description) })
-            for (offset, result) in results.enumerated() {
-                if let error = result.error { throw error }
-                try visit(start + offset, result.entry)
-            }
+            for (offset, result) in results.enumerated() { try visit(start + offset, result.entry) }
         }
     }
 }

@@ -12,13 +12,10 @@ struct NodeWorkload: Sendable {
 
     /// Applies one round. Rounds are numbered from 0.
     func write(round: Int) async throws {
-        let changes = changes(in: round)
-        let operations = changes.map { key, value in
+        let operations = changes(in: round).map { key, value in
             value.map { BatchOperation.put(key, $0) } ?? BatchOperation.delete(key)
         }
-        for (change, result) in zip(changes, try await store.batch(operations)) {
-            if let error = result.error { throw CommandFailure(.error, "cannot write \(change.key): \(error)") }
-        }
+        _ = try await store.batch(operations)
     }
 
     /// Checks the store against the content that is expected after the given round: reads every key that was ever
@@ -27,7 +24,6 @@ struct NodeWorkload: Sendable {
         let latest = Dictionary((0...lastRound).flatMap(changes(in:)).map { ($0.key, $0.value) }) { _, later in later }
         let expected = latest.sorted { $0.key < $1.key }
         for ((key, value), result) in zip(expected, try await store.batch(expected.map { .get($0.key) })) {
-            if let error = result.error { throw CommandFailure(.error, "cannot read \(key): \(error)") }
             try NodeWorkload.compare(result.entry?.value, with: value, "a read of \(key)")
         }
         var notYetListed = latest.compactMapValues { $0 }

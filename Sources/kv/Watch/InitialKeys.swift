@@ -53,7 +53,6 @@ struct InitialKeys {
             do {
                 if let key { return (try await reader.get(key).map { [$0] } ?? [], nil) }
                 let page = try await reader.list(prefix, cursor: cursor, [("values", "true")]).page
-                try KeyReader.requireComplete(page)
                 return (page.keys, page.nextCursor)
             } catch let failure as CommandFailure where failure.isTransient {
                 if !hasWarned { Terminal.printError(failure.message + "; retrying") }

@@ -120,6 +120,7 @@ def lists(ask, node):
     ask("GET", f"/keys?consistency=local&node={node}", 200)
     ask("GET", f"/keys?preview=1&prefix={prefix}", 200)
     ask("GET", f"/keys?match=*&prefix={prefix}", 200)
+    ask("GET", f"/keys?partial=true&prefix={prefix}", 200)
     ask("GET", "/keys?limit=0", 400, "bad_parameter")
     ask("GET", "/keys?cursor=no+cursor", 400, "bad_cursor")
     ask("GET", f"/replicas?key={prefix}b&node={node}", 200)

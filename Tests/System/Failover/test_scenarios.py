@@ -120,7 +120,8 @@ class ScenarioTests(unittest.TestCase):
             self.addCleanup(self.relays[name].set, None)
         if scenario.isolates:
             eventually(lambda: self.cluster.ask(f"/map?key={self.tag}")["leader"] in NODES[1:], "a new leader")
-            eventually(lambda: not self.cluster.ask("/keys", "worker2")["incomplete"], "every partition has a leader")
+            worker2 = self.cluster.http["worker2"]
+            eventually(lambda: request(worker2, "GET", "/keys")[0] == 200, "every partition has a leader")
         if scenario.idles:
             time.sleep(1.1)  # The libraries trust a response for one second.
 

@@ -83,7 +83,7 @@ import Testing
         let results = try await store.batch([
             .put("jobs/8", "ready"), .put("jobs/9", "ready"), .get("jobs/7"),
         ])
-        for error in results.compactMap(\.error) { print("not done: \(error)") }
+        print(results[2].entry?.value ?? [])
         for try await entry in store.entries("jobs/") { print(entry.key, entry.value.count) }
         for try await prefix in store.keys(delimiter: "/") { print(prefix) }
     }

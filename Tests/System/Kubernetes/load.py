@@ -27,8 +27,14 @@ def fill(count):
 
 
 def complete_page(connection, path):
-    """A page lacks the partitions whose leader is just changing."""
-    return eventually(lambda: not (page := connection.json("GET", path))["incomplete"] and page, "a complete page", 20)
+    """A listing fails, or in 0.6.0 lacks keys, while the leader of a partition is changing."""
+
+    def attempt():
+        status, _, body = connection.ask("GET", path)
+        assert status in (200, 503), body
+        return status == 200 and not (page := json.loads(body))["incomplete"] and page
+
+    return eventually(attempt, "a complete page", 20)
 
 
 def stored(prefix):

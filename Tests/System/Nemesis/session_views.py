@@ -39,8 +39,7 @@ class Ledger:
 
     def __init__(self, store):
         self.store, self.counters = store, [0 for _ in GROUPS]
-        errors = [result.error for result in store.batch(Put(*item) for item in model(self.counters).items())]
-        assert not any(errors), set(errors)
+        store.batch(Put(*item) for item in model(self.counters).items())
 
     def write(self, rng):
         group = rng.choice(GROUPS)

@@ -3,6 +3,7 @@
 import contextlib
 import decimal
 import json
+import pickle
 import random
 import threading
 import unittest
@@ -172,7 +173,9 @@ class BatchTests(unittest.TestCase):
         )
         second = self.results(("put", "b", 200, None), ("get", "d", 200, "4"))
         with Mock(first, second) as mock, mock.client() as client:
-            results = client.batch([Put("a", b"1"), Put("b", b"2"), Put("a", b"3"), Put("c", b""), Get("d")])
+            with self.assertRaisesRegex(kvstore.BatchError, "2 of 5 operations .* index 0") as caught:
+                client.batch([Put("a", b"1"), Put("b", b"2"), Put("a", b"3"), Put("c", b""), Get("d")])
+            results = caught.exception.results
             errors = [type(result.error) for result in results]
             self.assertEqual(errors, [NotApplied, type(None), type(None), OutcomeUnknown, type(None)])
             self.assertEqual(results[4].entry.value, b"4")
@@ -180,9 +183,24 @@ class BatchTests(unittest.TestCase):
 
     def test_lost_answer_leaves_writes_unknown(self):
         with Mock(HANG_UP, self.results(("get", "b", 200, "2"))) as mock, mock.client() as client:
-            results = client.batch([Delete("a"), Get("b")])
+            with self.assertRaises(kvstore.BatchError) as caught:
+                client.batch([Delete("a"), Get("b")])
+            results = caught.exception.results
             self.assertIsInstance(results[0].error, OutcomeUnknown)
             self.assertEqual(results[1].entry.value, b"2")
+
+    def test_a_failed_batch_is_not_applied_only_if_no_write_may_be(self):
+        rejected = ("put", "a", 409, "not_a_number")
+        for other, operation, outcome in (
+            (("get", "b", 200, "2"), Get("b"), "not_applied"),
+            (("put", "b", 200, None), Put("b", b""), "unknown"),
+            (("put", "b", 504, "outcome_unknown"), Put("b", b""), "unknown"),
+        ):
+            with self.subTest(other), Mock(self.results(rejected, other)) as mock, mock.client() as client:
+                with self.assertRaises(kvstore.BatchError) as caught:
+                    client.batch([Put("a", b""), operation])
+                error = pickle.loads(pickle.dumps(caught.exception))
+                self.assertEqual((error.outcome, error.code, len(error.results)), (outcome, "not_a_number", 2))
 
 
 class HostileTests(unittest.TestCase):
@@ -275,8 +293,8 @@ class HostileTests(unittest.TestCase):
 
 
 class ArgumentTests(unittest.TestCase):
-    def test_token_without_tls_warns(self):
-        with self.assertWarnsRegex(UserWarning, "without TLS"):
+    def test_token_without_tls_is_rejected(self):
+        with self.assertRaisesRegex(Invalid, "use https://"):
             kvstore.Client("http://127.example.invalid:1", token="a").close()
 
     """What callers give is looked at before anything is sent."""

@@ -10,7 +10,7 @@ import unittest
 from collections import Counter
 
 from harness.waiting import eventually
-from kvstore import Change, Client, Conflict, Get, NotApplied, OutcomeUnknown, Reset, Unavailable
+from kvstore import BatchError, Change, Client, Conflict, Get, NotApplied, OutcomeUnknown, Reset, Unavailable
 from store import Store
 
 seconds = int(os.environ.get("TEST_SECONDS", 20))
@@ -171,7 +171,9 @@ class FaultTests(unittest.TestCase):
                         hasty.get(key)
                 with self.assertRaises(Unavailable):
                     list(hasty.keys())
-                self.assertIsInstance(hasty.batch([Get(LISTS[0])])[0].error, Unavailable)
+                with self.assertRaises(BatchError) as caught:
+                    hasty.batch([Get(LISTS[0])])
+                self.assertIsInstance(caught.exception.results[0].error, Unavailable)
             hung.resume()
             self.assertLessEqual({key for key in LISTS if client.get(key).value != b"before"}, perhaps)
 

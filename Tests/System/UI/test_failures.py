@@ -47,6 +47,10 @@ def test_an_outage_is_shown_in_every_view_and_reported_afterwards(page):
         page.go(view)
         page.see("#health", "Outage")
         page.see("#banner", "unavailable")
+    page.see(".notice", "Some partitions are unavailable")
+    assert not page.shows("table.keys")
+    page.click("#show-available")
+    page.see(".notice", "did not respond")
     page.see(".notice", "Keys are missing from this list")
     assert page.box("main .notice")["bottom"] <= page.box("#shown")["top"] < 400
     page.go(key_view(key))

@@ -175,11 +175,29 @@ import Testing
                     + #"{"op":"put","key":"d",\#(failed("unknown"))]}"#),
             .json(#"{"results":[{"op":"put","key":"b",\#(done)]}"#))
         try await store.whileListening { address in
-            let results = try await StoreClient(address).batch(["a", "b", "c", "c", "d"].map { .put($0, []) })
+            let error = await #expect(throws: StoreError.self) {
+                try await StoreClient(address).batch(["a", "b", "c", "c", "d"].map { .put($0, []) })
+            }
+            #expect(error?.kind == .outcomeUnknown && error?.message.hasPrefix("2 of 5 operations") == true)
+            let results: [BatchResult] = error?.results ?? []
             #expect(results.map(\.error?.kind) == [nil, nil, .notApplied, nil, .outcomeUnknown])
             #expect(results.map(\.version) == [Self.version, Self.version, nil, Self.version, nil])
         }
         #expect(store.requests.count == 2)
+    }
+
+    @Test func `a batch that wrote nothing throws the kind of its first failure`() async throws {
+        let absent = #"{"op":"get","key":"a","status":404,"type":"urn:kv:problem:not_found","code":"not_found"}"#
+        let failed =
+            #"{"op":"increment","key":"b","status":409,"type":"urn:kv:problem:not_a_number","code":"not_a_number","#
+            + #""outcome":"not_applied"}"#
+        try await ScriptedStore(.json(#"{"results":[\#(absent),\#(failed)]}"#)).whileListening { address in
+            let error = await #expect(throws: StoreError.self) {
+                try await StoreClient(address).batch([.get("a"), .increment("b")])
+            }
+            #expect(error?.kind == .invalid && error?.mayHaveHappened == false)
+            #expect(error?.results.map(\.error?.code) == [nil, "not_a_number"])
+        }
     }
 
     @Test func `a transaction reports which operations ran, and is retried only if it was not applied`()

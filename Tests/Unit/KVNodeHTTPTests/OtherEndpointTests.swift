@@ -76,13 +76,17 @@ import Testing
         }
     }
 
-    @Test func `partitions that do not respond are listed as incomplete`() async throws {
+    @Test func `a listing that lacks partitions fails, unless it accepts a partial page`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.script.withLock { $0.incomplete = [PartitionID(9), PartitionID(4)] }
-            #expect(try await http("GET", "/keys").status == 503)
-            node.script.withLock { $0.keys = [.of("a")] }
-            #expect(try await http("GET", "/keys?consistency=local").body.contains(#""incomplete":[4,9]"#))
-            #expect(node.script.withLock { $0.lists.map(\.localOnly) } == [false, true])
+            for keys in [[], [Key.of("a")]] {
+                node.script.withLock { $0.keys = keys }
+                for query in ["", "consistency=local", "partial=false", "match=a", "preview=1", "delimiter=/"] {
+                    #expect(try await http("GET", "/keys?\(query)").body.contains(#""code":"no_partition""#))
+                }
+                #expect(try await http("GET", "/keys?partial=true").body.contains(#""incomplete":[4,9]"#))
+            }
+            #expect(node.script.withLock { $0.lists.prefix(2).map(\.localOnly) } == [false, true])
         }
     }
 

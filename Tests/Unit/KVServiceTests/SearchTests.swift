@@ -29,6 +29,29 @@ import Testing
         #expect(scanned == names.count)
     }
 
+    @Test func `a search with a costly pattern loses no key where its matching stops`() async throws {
+        let long = (100..<300).map { "\($0)" + String(repeating: "k", count: 470) + ($0 % 7 == 0 ? "x" : "y") }
+        let fixture = Fixture(.init(records: Dictionary(uniqueKeysWithValues: long.map { (key($0), record()) })))
+        var (found, after): ([String], Key?) = ([], nil)
+        repeat {
+            var query = ListingQuery(limit: 1_000, after: after)
+            query.pattern = KeyPattern(Array(("*" + String(repeating: "?", count: 240) + "x").utf8))
+            let page = try await fixture.list(query)
+            (found, after) = (found + page.entries.map(\.key.description), page.next)
+        } while after != nil
+        #expect(found == long.filter { $0.hasSuffix("x") })
+    }
+
+    @Test func `a listing requests no page after one that lacks a partition`() async throws {
+        let records = Dictionary(uniqueKeysWithValues: names.map { (key($0), record()) })
+        let fixture = Fixture(.init(records: records, incomplete: [PartitionID(1)]))
+        var query = ListingQuery(delimiter: [47], limit: 10)
+        query.acceptsPartial = true
+        let page = try await fixture.list(query)
+        #expect(page.groups.count == 1 && page.next != nil && page.unavailablePartitions == [PartitionID(1)])
+        #expect(fixture.accesses == 1)
+    }
+
     @Test(arguments: [1, 100])
     func `a group is listed once if it has a match`(limit: Int) async throws {
         #expect(try await search("*42?", limit: limit, delimiter: "/").found == ["g14/", "g24/", "g34/"])

@@ -153,8 +153,16 @@ import Testing
             try await cluster.stop(2)
             let stores = try [cluster.nodes[0].store, cluster.store].map { try $0.withTimeout(.seconds(8)) }
             let halves = [Array(keys.prefix(300)), Array(keys.suffix(300))]
-            async let local = stores[0].batch(halves[0].map { .put($0, "new") })
-            async let remote = stores[1].batch(halves[1].map { .put($0, "new") })
+            @Sendable func failingBatch(_ index: Int) async throws -> [BatchResult] {
+                await #expect(throws: StoreError.self) { for try await _ in stores[index].keys("k/") {} }
+                let error = await #expect(throws: StoreError.self) {
+                    try await stores[index].batch(halves[index].map { .put($0, "new") })
+                }
+                #expect(error?.kind == .outcomeUnknown)
+                return try #require(error).results
+            }
+            async let local = failingBatch(0)
+            async let remote = failingBatch(1)
             let results = try await [local, remote]
             try await cluster.start(2)
             for (keys, results) in zip(halves, results) {

@@ -22,7 +22,9 @@ import Testing
 
         private static func text(_ value: Any) -> String {
             switch value {
-            case let error as StoreError: "\(error.kind) \(error.code) \(error.mayHaveHappened) \(error.version != nil)"
+            case let error as StoreError:
+                "\(error.kind) \(error.code) \(error.mayHaveHappened) \(error.version != nil)"
+                    + (error.results.isEmpty ? "" : text(error.results))
             case is Version: "version"
             case let entry as Entry:
                 "\(entry.key) \(entry.value.prefix(20)) \(entry.value.count) \(entry.expiresAt != nil)"

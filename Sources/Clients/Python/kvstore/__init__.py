@@ -12,12 +12,22 @@ write that may have been applied is never retried, and raises OutcomeUnknown. Al
 
 from datetime import timedelta as timedelta
 
-from . import _async_watch, _watch
+from . import _async_watch, _errors, _watch
 from ._async_client import AsyncClient
 from ._async_lock import AsyncHeldLock
 from ._async_watch import AsyncWatch
 from ._client import Client
-from ._errors import Conflict, Invalid, NotApplied, NotThisStore, OutcomeUnknown, Refused, StoreError, Unavailable
+from ._errors import (
+    BatchError,
+    Conflict,
+    Invalid,
+    NotApplied,
+    NotThisStore,
+    OutcomeUnknown,
+    Refused,
+    StoreError,
+    Unavailable,
+)
 from ._errors import Outcome as Outcome
 from ._expiry import Expiry
 from ._lock import FencingToken, HeldLock, LockLost
@@ -44,6 +54,7 @@ __all__ = [
     "AsyncSession",
     "AsyncView",
     "AsyncWatch",
+    "BatchError",
     "Change",
     "Client",
     "Comparison",
@@ -79,6 +90,7 @@ __all__ = [
 for _name in __all__:
     globals()[_name].__module__ = __name__
 
-# These modules cannot import the clients that their annotations name, because the clients import them.
+# These modules cannot import the classes that their annotations name, because those classes' modules import them.
+vars(_errors).update(Result=Result)
 vars(_watch).update(Client=Client)
 vars(_async_watch).update(AsyncClient=AsyncClient)

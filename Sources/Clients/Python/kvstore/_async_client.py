@@ -175,7 +175,7 @@ class AsyncClient(_BaseClient):
     async def batch(self, operations: Iterable[Operation], *, timeout: float | timedelta | None = None) -> list[Result]:
         """Runs many operations in few requests and returns their results in order. See `Client.batch`.
 
-        It is not atomic, so check the `error` of every result. A cancelled call may have applied some operations.
+        It raises BatchError if an operation failed. A cancelled call may have applied some operations.
         """
         self._runtime.check()
         return await _batch(self._limited_to(timeout), operations)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from ._base_client import _BaseClient
-from ._errors import NotApplied, StoreError
+from ._errors import BatchError, NotApplied, Outcome, StoreError
 from ._protocol import _Answer, _is_cut, _Item, _repeatable, _Request
 from ._routing import _Attempts
 from ._types import Operation, Result
@@ -28,7 +28,22 @@ async def _batch(client: _BaseClient, operations: Iterable[Operation]) -> list[R
         size += len(item.text)
     if part:
         await _run_part(client, items, part, results)
+    _require_success(items, results)
     return results
+
+
+def _require_success(items: Sequence[_Item], results: list[Result]) -> None:
+    failures = [(index, result.error) for index, result in enumerate(results) if result.error is not None]
+    if not failures:
+        return
+    may_have_written = any(
+        item.operation != "get" and (result.error is None or result.error.outcome == "unknown")
+        for item, result in zip(items, results, strict=True)
+    )
+    index, cause = failures[0]
+    message = f"{len(failures)} of {len(results)} operations of the batch failed, first at index {index}: {cause}"
+    outcome: Outcome = "unknown" if may_have_written else "not_applied"
+    raise BatchError(message, results, code=cause.code, outcome=outcome) from cause
 
 
 async def _run_part(client: _BaseClient, items: Sequence[_Item], part: list[int], results: list[Result]) -> None:

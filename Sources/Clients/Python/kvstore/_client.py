@@ -217,12 +217,13 @@ class Client(_BaseClient):
     def batch(self, operations: Iterable[Operation], *, timeout: float | timedelta | None = None) -> list[Result]:
         """Runs many operations in few requests and returns their results in order.
 
-        A batch is not atomic, so check the `error` of every result. Operations on the same key run in order. If the
-        server rejects an operation as invalid, such as an oversized value, it rejects the whole request.
+        A batch is not atomic. Operations on the same key run in order. If the server rejects an operation as invalid,
+        such as an oversized value, it rejects the whole request.
 
         Cost: one request per 1000 operations or 2 MiB of values, plus retries. `timeout` applies to each request.
 
         Raises:
+            BatchError: an operation failed. The error has all `results`. An absent key is not a failure.
             Invalid: an operation is malformed. Nothing was sent.
         """
         return _run(_batch(self._limited_to(timeout), operations))

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Any, Literal
+from typing import TYPE_CHECKING, Any, Literal
+
+if TYPE_CHECKING:
+    from ._types import Result
 
 Outcome = Literal["not_applied", "unknown"]
 
@@ -44,6 +47,21 @@ class Conflict(StoreError):
     def __reduce__(self) -> tuple[Any, ...]:
         # The default passes only the message to __init__, so unpickling would fail.
         return type(self), (str(self), self.version), self.__dict__
+
+
+class BatchError(StoreError):
+    """At least one operation of a batch failed.
+
+    `results` has the results of all operations in order, each with its own `error`. `code` is the first failure's.
+    `outcome` is "unknown" if any write was or may be applied, so retry only the operations that were not.
+    """
+
+    def __init__(self, message: str, results: list[Result], *, code: str = "", outcome: Outcome = "unknown") -> None:
+        super().__init__(message, code=code, outcome=outcome)
+        self.results = results
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return type(self), (str(self), self.results), self.__dict__
 
 
 class Unavailable(StoreError):

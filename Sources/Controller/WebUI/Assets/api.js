@@ -111,3 +111,14 @@ export async function call(path, { method = "GET", headers = {}, json, bytes, si
   }
   return { status: response.status, headers: response.headers, body, milliseconds: performance.now() - started };
 }
+
+/** A page of a listing. It fails with `no_partition` if partitions are unavailable, unless the query has `partial`. */
+export async function keysPage(query, signal) {
+  try {
+    return (await call(withQuery("keys", query), { signal })).body;
+  } catch (error) {
+    // Nodes of 0.6.0 reject the parameter, and return partial pages without it.
+    if (error.code !== "unknown_parameter" || !query.partial) throw error;
+    return keysPage({ ...query, partial: null }, signal);
+  }
+}

@@ -57,7 +57,7 @@ function showDatabases(place, signal) {
     el("header", { className: "title" }, el("h1", { tabIndex: -1, textContent: "Redis databases" }), form),
     el("section", { className: "panel flush" }, problems, el("div", { className: "list-summary quiet" }, status), table),
   );
-  listDatabases(rows, status, problems, findDatabases(cluster.who.prefix, signal), signal);
+  listDatabases(rows, status, problems, findDatabases(cluster.who.prefix, signal, true), signal);
 }
 
 async function hasKeys(prefix, signal) {

@@ -49,7 +49,7 @@ export function keyList(query, { base = "", resumes, signal }) {
   const total = el("p", { id: "total", className: "row" }, match ? [progress, toggle] : []);
   const [warning, problems] = [0, 1].map(() => el("div", { className: "answer", aria: { role: "status" } }));
   const more = el("div", { className: "foot", hidden: true }, button("Show more", loadMore, { id: "more" }));
-  const state = { entries: [], cursor: null, isComplete: false, scanned: 0, missing: new Set() };
+  const state = { entries: [], cursor: null, isComplete: false, scanned: 0, missing: new Set(), partial: null };
   let loading = null;
 
   function render() {
@@ -74,18 +74,29 @@ export function keyList(query, { base = "", resumes, signal }) {
     try {
       while (!state.isComplete && state.entries.length < count) {
         render();
-        const { entries, cursor, missing, scanned } = await nextPage(query, state.cursor, stopped);
+        const { entries, cursor, missing, scanned } = await nextPage({ ...query, partial: state.partial }, state.cursor, stopped);
         Object.assign(state, { cursor, isComplete: !cursor, scanned: state.scanned + scanned });
         for (const partition of missing) state.missing.add(partition);
         state.entries.push(...entries);
         add(entries);
       }
     } catch (error) {
-      if (!stopped.aborted) showProblem(problems, error).scrollIntoView({ block: "nearest" });
+      if (error.code === "no_partition" && !state.partial) offerAvailableKeys(count);
+      else if (!stopped.aborted) showProblem(problems, error).scrollIntoView({ block: "nearest" });
       setText(shown, "");
     }
     loading = null;
     render();
+  }
+
+  function offerAvailableKeys(count) {
+    const accept = () => {
+      state.partial = true;
+      load(count);
+    };
+    const actions = [button("Show available keys", accept, { id: "show-available" })];
+    const notice = { tone: "warn", title: "Keys are missing from this list", detail: "Some partitions are unavailable.", actions };
+    showNotice(problems, notice).scrollIntoView({ block: "nearest" });
   }
 
   function loadMore() {
@@ -93,6 +104,7 @@ export function keyList(query, { base = "", resumes, signal }) {
   }
 
   async function start(earlier) {
+    state.partial = earlier?.state.partial;
     if (earlier && match) {
       // Repeating a search can take long. The previews show which of its keys were deleted.
       Object.assign(state, earlier.state);

@@ -25,7 +25,7 @@ function previewLoader(signal) {
   async function fill(row) {
     observer.unobserve(row);
     const { key } = row.dataset;
-    const entry = await nextPage({ prefix: key, limit: 1 }, null, signal).then(
+    const entry = await nextPage({ prefix: key, limit: 1, partial: true }, null, signal).then(
       ({ entries: [first], missing }) =>
         first?.key === key ? first : { remark: missing.length ? "unavailable" : "deleted" },
       () => ({ remark: "unavailable" }),

@@ -1,6 +1,6 @@
 // Asks for the folders and keys below a prefix, page by page.
 
-import { call, withQuery } from "./api.js";
+import { keysPage } from "./api.js";
 import { withoutInternalRecords } from "./internals.js";
 import { describeEntries } from "./redis.js";
 
@@ -15,7 +15,7 @@ async function page(query, cursor, signal) {
     try {
       // With previews, a search would read the values of all the keys that it skips.
       const preview = hasPreviews && !query.match ? previewBytes : null;
-      const { body } = await call(withQuery("keys", { limit: pageSize, ...query, cursor, preview }), { signal });
+      const body = await keysPage({ limit: pageSize, ...query, cursor, preview }, signal);
       return await withoutInternalRecords(body, query.prefix, signal);
     } catch (error) {
       if (error.code === "unknown_parameter" && query.match) error.detail = "Searching needs version 0.6.0 on every node.";
@@ -35,9 +35,9 @@ function inKeyOrder(left, right) {
 }
 
 /**
- * The next {entries, cursor, missing, scanned} for `query`, which is {prefix, delimiter, match}. Entries are keys and
- * nested prefixes ({key, isPrefix}) in key order. `missing` lists the partitions that did not respond. Empty pages are
- * skipped, except in a search, which reports its progress.
+ * The next {entries, cursor, missing, scanned} for `query`, which is {prefix, delimiter, match, partial}. Entries are
+ * keys and nested prefixes ({key, isPrefix}) in key order. `missing` lists the partitions that did not respond. Empty
+ * pages are skipped, except in a search, which reports its progress.
  */
 export async function nextPage(query, cursor, signal) {
   const missing = new Set();
@@ -56,8 +56,7 @@ export async function nextPage(query, cursor, signal) {
 export async function* countKeys(prefix, signal) {
   let [count, cursor, complete] = [0, null, true];
   do {
-    const answer = await call(withQuery("keys", { prefix, limit: 1000, cursor }), { signal });
-    const body = await withoutInternalRecords(answer.body, prefix, signal);
+    const body = await withoutInternalRecords(await keysPage({ prefix, limit: 1000, cursor }, signal), prefix, signal);
     count += body.keys.length;
     cursor = body.next_cursor;
     complete &&= !body.incomplete?.length;

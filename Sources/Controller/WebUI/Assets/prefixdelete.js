@@ -4,14 +4,7 @@ import { call, withQuery } from "./api.js";
 import { question } from "./dialog.js";
 import { button, el, setText } from "./dom.js";
 import { plural, shellQuoted, visible } from "./format.js";
-import {
-  cursorAfter,
-  databaseOf,
-  findDatabases,
-  hasInternalRecords,
-  selectsInternalRecords,
-  selectsValues,
-} from "./internals.js";
+import { cursorAfter, databaseOf, findDatabases, hasInternalRecords, selectsValues } from "./internals.js";
 import { showNotice, showProblem } from "./notice.js";
 
 /** {obstacle} if the delete could damage a Redis database, or {isDatabase}: whether the prefix is a whole one. */
@@ -19,8 +12,6 @@ async function redisUnder(prefix, signal) {
   const database = databaseOf(prefix);
   const use = `Use a Redis client, or delete the whole database with the prefix ${database}.`;
   try {
-    if (selectsInternalRecords(prefix) && (await hasInternalRecords(`${database}!`, signal)))
-      return { obstacle: `It has internal records of a Redis database, which would become corrupt. ${use}` };
     if (selectsValues(prefix) && (await hasInternalRecords(`${database}!p/`, signal)))
       return { obstacle: `It can have large Redis collections, whose space would never be freed. ${use}` };
     for await (const { databases } of findDatabases(prefix, signal)) {
@@ -34,6 +25,9 @@ async function redisUnder(prefix, signal) {
   return { isDatabase: false };
 }
 
+/** With a timeout, a count or delete returns one page, so that the console can show progress and stop. */
+const timeout = 5_000;
+
 /** The position after a database's internal records, where its Redis keys start. */
 const firstValue = (database) => cursorAfter(`${database}!\u{10ffff}`);
 
@@ -45,7 +39,9 @@ function saveCommand(prefix) {
 
 async function confirmed(place, prefix, isDatabase, signal) {
   // One request counts for about a second, which is enough to show the scale.
-  const { body } = await call(withQuery("count", { prefix, cursor: isDatabase ? firstValue(prefix) : null }), { signal });
+  // As a dry run, it also fails if the server would reject the delete.
+  const query = { prefix, timeout, dry_run: true, cursor: isDatabase ? firstValue(prefix) : null };
+  const { body } = await call(withQuery("keys", query), { method: "DELETE", signal });
   if (!body.count && !body.next_cursor && !isDatabase) {
     showNotice(place, { tone: "idle", title: "There are no keys to delete" });
     return false;
@@ -79,13 +75,13 @@ export async function deletePrefix(place, prefix, signal) {
     for (const [pass, start] of (isDatabase ? [firstValue(prefix), null] : [null]).entries()) {
       cursor = start;
       do {
-        const { body } = await call(withQuery("keys", { prefix, cursor }), { method: "DELETE" });
+        const { body } = await call(withQuery("keys", { prefix, timeout, cursor }), { method: "DELETE" });
         [count, cursor] = [count + (pass === 0 ? body.count : 0), body.next_cursor];
         setText(box.querySelector(".notice-title"), `Deleting… ${plural(count, "key")} so far`);
       } while (cursor && !isStopped && !signal.aborted);
       if (cursor) break;
     }
-    if (isDatabase && !cursor && (await call(withQuery("count", { prefix }), { signal })).body.count) {
+    if (isDatabase && !cursor && (await call(withQuery("count", { prefix, timeout }), { signal })).body.count) {
       const detail = "Its remaining collections may be corrupt. Stop its clients and delete it again.";
       return showNotice(place, { tone: "warn", title: "Clients wrote to the database during the delete", detail });
     }

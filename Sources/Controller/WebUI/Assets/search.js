@@ -1,6 +1,6 @@
 // The field in the header: "/" goes there, Enter opens a key or a folder.
 
-import { call, withQuery } from "./api.js";
+import { keysPage } from "./api.js";
 import { byId, el, reconcile } from "./dom.js";
 import { visible } from "./format.js";
 import { withoutInternalRecords } from "./internals.js";
@@ -10,8 +10,8 @@ const pause = 120;
 
 /** A few keys and folders that start with what is typed. */
 export async function suggest(prefix, signal) {
-  const answer = await call(withQuery("keys", { prefix, delimiter: "/", limit: 8 }), { signal });
-  const body = await withoutInternalRecords(answer.body, prefix, signal);
+  const page = await keysPage({ prefix, delimiter: "/", limit: 8, partial: true }, signal);
+  const body = await withoutInternalRecords(page, prefix, signal);
   return [...body.prefixes, ...body.keys.map((entry) => entry.key)].sort().slice(0, 8);
 }
 
