@@ -35,6 +35,8 @@ struct MakeConfiguration: AsyncParsableCommand {
     var securityDir = "/etc/kv/security"
     @Flag(help: "Run the controller inside the nodes, with automatic failover. Recommended for production.")
     var embeddedController = false
+    @Flag(help: "Let only `kv bootstrap` create the cluster, even on this machine. --hosts implies this.")
+    var manualBootstrap = false
     @Option(
         help: """
             The number of partitions: a power of two, which cannot be changed later. With 1, a transaction may use \
@@ -98,11 +100,13 @@ struct MakeConfiguration: AsyncParsableCommand {
     func nextSteps(_ cluster: ClusterConfiguration) -> String {
         // List all URLs, because a client with only one node's URL cannot fail over when that node is down.
         let exportCommand: String = "export KV_URL=\(cluster.consoleURLs.joined(separator: ","))"
+        let bootstrapCommand: String = "kv bootstrap --url \(cluster.consoleURLs[0])"
         guard !hosts.isEmpty else {
             return """
                 Next:
                   kv up --config \(file)
-                """ + (embeddedController ? "\n  \(exportCommand)     (in another terminal)" : "")
+                """ + (manualBootstrap ? "\n  \(bootstrapCommand)     (in another terminal)" : "")
+                    + (embeddedController ? "\n  \(exportCommand)     (in another terminal)" : "")
                     + "\n  kv put greeting hello && kv get greeting     (in \(embeddedController ? "that" : "another") terminal)"
         }
         let otherNodesHint: String =
@@ -121,8 +125,7 @@ struct MakeConfiguration: AsyncParsableCommand {
         let memoryHint: String =
             nodesPerHost == 1
             ? "" : "\nSet limits.memory_bytes on each node, because its default assumes a whole machine."
-        let bootstrapStep: String =
-            "\nThen create the cluster, with KV_CA and KV_TOKEN set:\n  kv bootstrap --url \(cluster.consoleURLs[0])"
+        let bootstrapStep: String = "\nThen create the cluster, with KV_CA and KV_TOKEN set:\n  \(bootstrapCommand)"
         return "\(steps)\n\(controller)\(bootstrapStep)\(memoryHint)"
     }
 
@@ -158,7 +161,7 @@ struct MakeConfiguration: AsyncParsableCommand {
         let security = hosts.isEmpty ? "" : ", \"security_folder\": \"\(securityDir)\""
         let volatile = isVolatile ? ", \"allow_volatile_storage\": true" : ""
         let isolation = nodesPerHost > 1 ? ", \"isolate_zones\": true" : ""
-        let bootstrap = hosts.isEmpty ? "" : ", \"allow_bootstrap\": false"
+        let bootstrap = hosts.isEmpty && !manualBootstrap ? "" : ", \"allow_bootstrap\": false"
         let partitions: Int = partitions ?? (nodeCount <= 8 ? 64 : nodeCount <= 32 ? 256 : 512)
         return """
             {

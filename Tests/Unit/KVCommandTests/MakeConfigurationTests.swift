@@ -9,7 +9,8 @@ import Testing
 @Suite struct MakeConfigurationTests {
     @Test(
         arguments: [
-            ([], 3, nil), (["--nodes", "1", "--backend", "lmdb"], 1, nil),
+            ([], 3, nil), (["--nodes", "1", "--backend", "lmdb"], 1, nil), (["--manual-bootstrap"], 3, nil),
+            (["--manual-bootstrap", "--hosts", "10.0.0.1"], 1, "/etc/kv/security"),
             (["--hosts", "10.0.0.1", "10.0.0.2", "--name", "prod"], 2, "/etc/kv/security"),
             (["--hosts", "10.0.0.1", "--security-dir", "/srv/tls"], 1, "/srv/tls"),
         ] as [([String], Int, String?)])
@@ -21,8 +22,9 @@ import Testing
         #expect(configuration.nodes.count == nodes)
         #expect(configuration.securityDirectory == security)
         #expect(configuration.nodes.allSatisfy { $0.backend.path.hasPrefix("/") })
-        #expect(command.configurationText.contains(#""allow_bootstrap": false"#) == arguments.contains("--hosts"))
-        #expect(command.nextSteps(configuration).contains("kv bootstrap --url") == arguments.contains("--hosts"))
+        let isManual = arguments.contains("--hosts") || arguments.contains("--manual-bootstrap")
+        #expect(command.configurationText.contains(#""allow_bootstrap": false"#) == isManual)
+        #expect(command.nextSteps(configuration).contains("kv bootstrap --url") == isManual)
         let addresses = configuration.nodes.flatMap { ["\($0.listen)", "\($0.peerListen)"] }
         #expect(Set(addresses + configuration.controlAddresses.map(\.description)).count == 2 * nodes + 1)
     }
