@@ -15,9 +15,11 @@ let contracts: [Target] = [
 let common: [Target] = [
     module("KVJSON", in: "Common/JSON", ["KVProtocols"]),
     module("KVSystem", in: "Common/System", ["KVProtocols", "CFileSystem"]),
-    module("KVEssentials", in: "Common/Essentials", ["KVSystem"]),
+    module("KVEssentials", in: "Common/Essentials", ["KVSystem", .system]),
     module("KVDocuments", in: "Common/Documents"),
-    module("KVConfiguration", in: "Common/Configuration", ["KVProtocols", "KVJSON", "CAssets"], exclude: ["Assets"]),
+    module(
+        "KVConfiguration", in: "Common/Configuration", ["KVProtocols", "KVJSON", "CAssets", .system],
+        exclude: ["Assets"]),
     module("KVSnapshot", in: "Common/Snapshot", ["KVProtocols"]),
     .target(name: "CAssets", path: "Sources/Common/CAssets"),
     .systemLibrary(name: "CChecksum", path: "Sources/Common/CChecksum"),
@@ -52,13 +54,13 @@ let backends: [Target] = [
 let network: [Target] = [
     module(
         "KVSecurity", in: "Network/Security",
-        ["KVProtocols", "KVSystem", "KVEssentials", .logging, .nioCore, .nioEmbedded, .nioSSL]),
+        ["KVProtocols", "KVSystem", "KVEssentials", .logging, .nioCore, .nioEmbedded, .nioSSL, .system]),
     module("KVLimits", in: "Network/Limits", ["KVSecurity", "KVSystem"]),
     module(
         "KVHTTP", in: "Network/HTTP",
         [
             "KVProtocols", "KVSystem", "KVJSON", "KVDocuments", "KVSecurity", "KVLimits", "CAssets", .hummingbirdCore,
-            .httpTypes, .lifecycle, .logging, .nioCore, .nioEmbedded, .nioHTTP1,
+            .httpTypes, .lifecycle, .logging, .nioCore, .nioEmbedded, .nioHTTP1, .system,
         ], exclude: ["Assets"]),
 ]
 
@@ -69,10 +71,10 @@ let node: [Target] = [
     module("KVPeers", in: "Node/Peers", ["KVProtocols", "KVReplication"]),
     module(
         "KVNode", in: "Node/Core",
-        ["KVProtocols", "KVSystem", "KVReplication", "KVStorage", "KVPeers", .logging, .nioCore]),
+        ["KVProtocols", "KVSystem", "KVReplication", "KVStorage", "KVPeers", .logging, .nioCore, .system]),
     module(
         "KVTransport", in: "Node/Transport",
-        ["KVProtocols", "KVSystem", "KVReplication", "KVPeers", "KVSecurity", .logging, .nioCore, .nioPosix]),
+        ["KVProtocols", "KVSystem", "KVReplication", "KVPeers", "KVSecurity", .logging, .nioCore, .nioPosix, .system]),
     module(
         "KVService", in: "Node/Service",
         ["KVProtocols", "KVSystem", "KVOperations", "KVNode", "KVSecurity", "KVLimits"]),
@@ -107,13 +109,15 @@ let clients: [Target] = [
         "KVClient", in: "Clients/Swift",
         [
             "KVProtocols", "KVSystem", "KVDocuments", "KVJSON", "KVSecurity", .asyncHTTPClient, .logging, .nioCore,
-            .nioHTTP1, .nioPosix, .nioSSL,
+            .nioHTTP1, .nioPosix, .nioSSL, .system,
         ], exclude: ["README.md"])
 ]
 
 let controller: [Target] = [
     module("KVPlacement", in: "Controller/Placement", ["KVProtocols"]),
-    module("KVController", in: "Controller/Core", ["KVProtocols", "KVSystem", "KVDocuments", "KVPlacement", .logging]),
+    module(
+        "KVController", in: "Controller/Core",
+        ["KVProtocols", "KVSystem", "KVEssentials", "KVDocuments", "KVPlacement", .logging]),
     module("KVWebUI", in: "Controller/WebUI", ["CAssets"], exclude: ["Assets"]),
     module(
         "KVControllerHTTP", in: "Controller/HTTP",
@@ -148,12 +152,13 @@ let library: [Target] = [
 ]
 
 let benchmarks: [Target] = [
-    module("KVMeasure", in: "Bench/Measure", ["KVSystem"]),
-    module("KVLoad", in: "Bench/Load", ["KVProtocols", "KVSystem", "KVMeasure", .nioCore, .nioPosix]),
-    module("KVBackendBench", in: "Bench/Backends", ["KVProtocols", "KVConformance", "KVMeasure"]),
+    module("KVMeasure", in: "Bench/Measure", ["KVSystem", "KVEssentials"]),
+    module("KVLoad", in: "Bench/Load", ["KVProtocols", "KVSystem", "KVEssentials", "KVMeasure", .nioCore, .nioPosix]),
+    module(
+        "KVBackendBench", in: "Bench/Backends", ["KVProtocols", "KVEssentials", "KVConformance", "KVMeasure", .system]),
     module(
         "KVBackendBaselines", in: "Bench/Baselines",
-        ["KVProtocols", "KVBackendBench", "CFileSystem", .ifSQLite("CSQLite"), .ifLMDB("CLMDB")]),
+        ["KVProtocols", "KVBackendBench", "CFileSystem", .ifSQLite("CSQLite"), .ifLMDB("CLMDB"), .system]),
 ]
 
 let commandLine: [Target] = [
@@ -164,7 +169,7 @@ let commandLine: [Target] = [
             "KVConfiguration", "KVSnapshot", "KVBackends", "KVConformance", "KVSecurity", "KVHTTP", "KVStorage",
             "KVReplication", "KVTransport", "KVClient", "KVServer", "KVLoad", "KVBackendBench", "KVBackendBaselines",
             "CCrashReport", .ifRedis("KVRedisCommands"), .argumentParser, .asyncHTTPClient, .lifecycle, .logging,
-            .nioCore, .nioHTTP1, .nioPosix, .nioSSL, .unixSignals,
+            .nioCore, .nioHTTP1, .nioPosix, .nioSSL, .system, .unixSignals,
         ], path: "Sources/kv", exclude: ["CArguments", "CCommit", "CCrashReport", "CWatchdog"],
         swiftSettings: Settings.strict),
     .target(name: "CArguments", path: "Sources/kv/CArguments"),
@@ -250,7 +255,8 @@ let testSuites: [Target] = [
         "KVClientTests",
         ["KVClient", "KVDocuments", "KVProtocols", .asyncHTTPClient, .nioCore, .nioHTTP1, .nioPosix, .nioSSL]),
     tests("KVPlacementTests", ["KVPlacement", "KVProtocols"]),
-    tests("KVControllerTests", ["KVDocuments", "KVController", "KVPlacement", "KVProtocols", .logging]),
+    tests(
+        "KVControllerTests", ["KVDocuments", "KVController", "KVEssentials", "KVPlacement", "KVProtocols", .logging]),
     tests("KVWebUITests", ["KVWebUI"]),
     tests(
         "KVControllerHTTPTests",
@@ -323,6 +329,8 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-http-types", from: "1.8.0"),
         .package(url: "https://github.com/apple/swift-log", from: "1.16.0"),
         .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.0"),
+        .package(url: "https://github.com/apple/swift-collections.git", from: "1.6.0"),
+        .package(url: "https://github.com/apple/swift-system.git", from: "1.8.1"),
     ],
     targets: layers.flatMap { $0 },
     swiftLanguageModes: [.v6]
@@ -429,6 +437,8 @@ extension Target.Dependency {
     static let unixSignals: Self = .product(name: "UnixSignals", package: "swift-service-lifecycle")
     static let logging: Self = .product(name: "Logging", package: "swift-log")
     static let argumentParser: Self = .product(name: "ArgumentParser", package: "swift-argument-parser")
+    static let deque: Self = .product(name: "DequeModule", package: "swift-collections")
+    static let system: Self = .product(name: "SystemPackage", package: "swift-system")
 
     static func ifSQLite(_ name: String) -> Self { .target(name: name, condition: .when(traits: ["SQLite"])) }
     static func ifLMDB(_ name: String) -> Self { .target(name: name, condition: .when(traits: ["LMDB"])) }
