@@ -1,10 +1,17 @@
 /// The cluster level is the version of all wire and disk formats. It is a single number in the cluster map.
 ///
-/// A binary reads every level from `oldest` to `newest`, and sends and writes the formats of the level in the map. Two
-/// releases can therefore run together, and a rollback to the older release is possible until `kv upgrade finish`
-/// raises the level.
+/// A release runs together with every release that supports the level in the map. Two releases can therefore run
+/// together, and a rollback to the older release is possible until `kv upgrade finish` raises the level. Data below
+/// `oldestRunning` is migrated at startup, by `KVMigration`.
 public enum ClusterLevel {
-    /// The level of maps, heartbeats and data directories that do not specify one.
+    /// The oldest level of stored data, and the level of maps and data directories that do not specify one.
+    public static let oldestStored = 5
+    /// The first level at which backends hold a manifest of all partitions. Offline commands do not migrate a data
+    /// directory, so they still write the formats of its level.
+    package static let manifests = 8
+    /// The oldest level that this binary speaks to other processes. A running node uses at least this level's formats,
+    /// even while its map has a lower level.
+    public static let oldestRunning = 11
     public static let oldest = 5
     /// The first level at which partitions' memberships carry their quorum sizes.
     public static let quorums = 6

@@ -29,7 +29,7 @@ public struct ClusterMap: Hashable, Sendable, Codable {
 
     public init(
         cluster: UInt64, name: String, epoch: UInt64, policy: ReplicationPolicy, nodes: [NodeInfo],
-        partitions: [Membership], level: Int = ClusterLevel.oldest, formerPolicy: ReplicationPolicy? = nil
+        partitions: [Membership], level: Int = ClusterLevel.oldestStored, formerPolicy: ReplicationPolicy? = nil
     ) {
         self.cluster = cluster
         self.name = name
@@ -54,7 +54,7 @@ public struct ClusterMap: Hashable, Sendable, Codable {
         policy = try container.decode(ReplicationPolicy.self, forKey: .policy)
         nodes = try container.decode([NodeInfo].self, forKey: .nodes)
         partitions = try container.decode([Membership].self, forKey: .partitions)
-        level = try container.decodeIfPresent(Int.self, forKey: .level) ?? ClusterLevel.oldest
+        level = try container.decodeIfPresent(Int.self, forKey: .level) ?? ClusterLevel.oldestStored
         formerPolicy = try container.decodeIfPresent(ReplicationPolicy.self, forKey: .formerPolicy)
         system = try container.decodeIfPresent(Membership.self, forKey: .system)
         seed = try container.decodeIfPresent(String.self, forKey: .seed)
@@ -70,7 +70,7 @@ public struct ClusterMap: Hashable, Sendable, Codable {
         try container.encode(policy, forKey: .policy)
         try container.encode(nodes, forKey: .nodes)
         try container.encode(partitions, forKey: .partitions)
-        if level > ClusterLevel.oldest { try container.encode(level, forKey: .level) }
+        if level > ClusterLevel.oldestStored { try container.encode(level, forKey: .level) }
         try container.encodeIfPresent(formerPolicy, forKey: .formerPolicy)
         try container.encodeIfPresent(system, forKey: .system)
         try container.encodeIfPresent(seed, forKey: .seed)

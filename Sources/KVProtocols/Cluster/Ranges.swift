@@ -35,7 +35,7 @@ private enum Limit {
     static let stringsPerList: Int = 16
     static let nodeCount: Int = 1_024
     static let replicaCount: Int = 32
-    static let levels: ClosedRange<Int> = ClusterLevel.oldest...1_000
+    static let levels: ClosedRange<Int> = ClusterLevel.oldestStored...1_000
     /// The maximum of a statistic, chosen so that its sum over all nodes and partitions fits in an `Int`.
     static let metric: UInt64 = 1 << 48
 }

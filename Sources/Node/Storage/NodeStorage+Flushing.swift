@@ -137,7 +137,7 @@ extension NodeStorage {
         manifest.update(generation.changedPartitions, from: view, position: appendedPosition)
         // Below this cluster level, an older release could flush without updating the manifest (the checksums of all
         // partitions), so none is stored.
-        if level >= ClusterLevel.verification { job.manifest = manifest }
+        if level >= ClusterLevel.manifests { job.manifest = manifest }
         job.registerPartCounts = view.registerPartCounts
         for (partition, register) in generation.registers {
             let parts = BackendRegister.partCount(forLength: register.entries.reduce(64) { $0 + $1.bytes })

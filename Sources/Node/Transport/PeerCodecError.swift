@@ -35,8 +35,8 @@ public enum PeerCodecError: Error, Hashable, Sendable, CustomStringConvertible {
         case .trailingBytes(let count): "\(count) extra bytes at the end of the frame"
         case .protocolVersion(let version):
             """
-            cluster level \(version) is not supported by this version (levels \(ClusterLevel.oldest) to \
-            \(ClusterLevel.newest)); run a release that supports the cluster level, which `kv upgrade` shows
+            cluster level \(version) is not supported by this version (oldest: \(ClusterLevel.oldestRunning), \
+            newest: \(ClusterLevel.newest)); run the same release on all nodes
             """
         }
     }

@@ -37,7 +37,7 @@ struct PeerHello: Hashable {
     /// `welcome`, the lower 32 bits are zero.
     var generation: UInt64
     /// The cluster level in the sender's cluster map.
-    var level = ClusterLevel.oldest
+    var level = ClusterLevel.oldestRunning
 
     /// The first `generation` of a new process.
     static func firstGeneration() -> UInt64 { UInt64.random(in: 1..<1 << 31) << 32 }
@@ -77,7 +77,7 @@ struct PeerHello: Hashable {
         var reader = PeerReader(content)
         guard try reader.number(UInt32.self) == PeerHello.magic else { throw .malformed(.hello) }
         let version = try reader.number(UInt16.self)
-        guard ClusterLevel.oldest...ClusterLevel.newest ~= Int(version) else { throw .protocolVersion(version) }
+        guard ClusterLevel.oldestRunning...ClusterLevel.newest ~= Int(version) else { throw .protocolVersion(version) }
         level = Int(version)
         let cluster = try reader.number(UInt64.self)
         let node = NodeID(try reader.number(UInt32.self))

@@ -108,7 +108,7 @@ struct BackendLocation {
     /// The absolute path of the data directory.
     var path: String
     /// The highest cluster level whose formats a new backend in this directory may use. See `BackendContext.level`.
-    var level = ClusterLevel.oldest
+    var level = ClusterLevel.oldestStored
 
     /// Parses `TYPE:DIR`.
     init(_ text: String) throws {

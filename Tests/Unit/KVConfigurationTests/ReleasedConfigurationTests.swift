@@ -9,7 +9,7 @@ import Testing
 @Suite struct ReleasedConfigurationTests {
     private static let directory = Repository.releases
 
-    @Test(arguments: ClusterLevel.oldest...ClusterLevel.newest) func `every released example is valid`(level: Int)
+    @Test(arguments: ClusterLevel.oldestStored...ClusterLevel.newest) func `every released example is valid`(level: Int)
         throws
     {
         let configurations = Self.directory.appending(path: "level-\(level)/configs")

@@ -115,7 +115,7 @@ import Testing
     }
 
     /// Before a release that raises `ClusterLevel.newest`, the documents of the new level must be recorded.
-    @Test(arguments: ClusterLevel.oldest...ClusterLevel.newest)
+    @Test(arguments: ClusterLevel.oldestStored...ClusterLevel.newest)
     func `every level has golden files`(level: Int) throws {
         let messages = level < Recording.oldestWireLevel ? [] : ["frames.txt", "messages.txt", "heartbeat.json"]
         for name in messages + ["controller/controller_state.json", "stopped.tar.gz", "killed.tar.gz", "all.kvsnap"] {

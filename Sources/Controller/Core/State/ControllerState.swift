@@ -7,7 +7,7 @@ struct ControllerState: Hashable, Sendable, Codable {
 
     /// The data directory format for a cluster level. From level 6 on, the format equals the level, so that an
     /// older binary rejects the data directory.
-    static func format(level: Int) -> Int { level > ClusterLevel.oldest ? level : oldestFormat }
+    static func format(level: Int) -> Int { level > ClusterLevel.oldestStored ? level : oldestFormat }
 
     var format = ControllerState.oldestFormat
     var cluster: UInt64

@@ -87,7 +87,7 @@ final class StateStore {
         throws(ControllerError)
     {
         var next = next
-        next.format = ControllerState.format(level: (newMap ?? clusterMap)?.level ?? ClusterLevel.oldest)
+        next.format = ControllerState.format(level: (newMap ?? clusterMap)?.level ?? ClusterLevel.oldestStored)
         do {
             if isRecovery, let newMap {
                 try persistence.installRecovery(next, map: newMap)

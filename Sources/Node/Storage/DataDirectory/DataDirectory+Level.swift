@@ -9,7 +9,7 @@ public import KVProtocols
 struct DirectoryMarker: Hashable {
     var type: String
     var identity: UInt64
-    var level = ClusterLevel.oldest
+    var level = ClusterLevel.oldestStored
     /// Whether the backend's files are in `.kv/staging`, where a running node copies them to convert or compact its
     /// backend. Older releases reject such a marker as a newer format.
     var isStaged = false
@@ -18,7 +18,7 @@ struct DirectoryMarker: Hashable {
     private static let stagedSuffix = " staged"
 
     var text: String {
-        let format = level == ClusterLevel.oldest ? 1 : level
+        let format = level == ClusterLevel.oldestStored ? 1 : level
         let suffix = isStaged ? DirectoryMarker.stagedSuffix : ""
         return "\(DirectoryMarker.prefix)\(format)\(suffix)\nbackend \(type)\nid \(hexadecimal(identity))\n"
     }
@@ -33,18 +33,18 @@ struct DirectoryMarker: Hashable {
         let number = lines[0].dropFirst(DirectoryMarker.prefix.count).dropLast(
             isStaged ? DirectoryMarker.stagedSuffix.count : 0)
         let format = Int(number) ?? 0
-        guard format == 1 || ClusterLevel.oldest + 1...ClusterLevel.newest ~= format else {
+        guard format == 1 || ClusterLevel.oldestStored + 1...ClusterLevel.newest ~= format else {
             throw StorageError(
                 .foreign, "the data directory has a newer format (\(lines[0])); use the version of kv that wrote it",
                 path: path)
         }
         self.init(
             type: String(lines[1].dropFirst("backend ".count)), identity: identity,
-            level: format == 1 ? ClusterLevel.oldest : format)
+            level: format == 1 ? ClusterLevel.oldestStored : format)
         self.isStaged = isStaged
     }
 
-    init(type: String, identity: UInt64, level: Int = ClusterLevel.oldest) {
+    init(type: String, identity: UInt64, level: Int = ClusterLevel.oldestStored) {
         self.type = type
         self.identity = identity
         self.level = level
