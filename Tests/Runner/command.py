@@ -31,7 +31,7 @@ def parser_for(description: str) -> argparse.ArgumentParser:
 
 
 def linked_arguments(directory: pathlib.Path, description: str) -> tuple[argparse.Namespace, list[str]]:
-    """`Tests/System/Locks/run [NAME...]` runs that directory's suite. Its names select tests."""
+    """`Tests/System/Backup/run [NAME...]` runs that directory's suite. Its names select tests."""
     parser = parser_for(description)
     parser.add_argument("--long", action="store_true", help="run the directory's long tests")
     if directory.name == "UI" and "--screenshots" in sys.argv:

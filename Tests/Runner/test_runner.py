@@ -177,7 +177,7 @@ class CatalogTests(unittest.TestCase):
             "lock": "'lock' is not a suite",
             "--list lock": "'lock' is not a suite",
             "runner doc-links -k x": "doc-links is a single test",
-            "locks": "Run `make build`",
+            "backup": "Run `make build`",
             "KVStorageTests --products /missing": "Run `make debug-build`",
         }
         options = {

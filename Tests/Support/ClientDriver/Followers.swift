@@ -1,7 +1,7 @@
 import Foundation
 import KVClient
 
-/// A view, a slow watch and a session in the background, for Tests/System/Connections.
+/// A view, a slow watch and a session in the background, for Tests/System/Clients.
 actor Followers {
     private var view: LiveView?
     private var session: StoreSession?

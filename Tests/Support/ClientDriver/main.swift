@@ -1,7 +1,7 @@
 import Foundation
 import KVClient
 
-// Runs the Swift library for Tests/System/Failover and Connections: kv-client-driver SECONDS discover|given ADDRESS...
+// Runs the Swift library for Tests/System/Clients: kv-client-driver SECONDS discover|given ADDRESS...
 // Each input line is an operation and a percent-encoded key. Each output line is the result, or the kind of the error.
 // For Tests/Bench, the line `load put|get TASKS KEYS MILLISECONDS` measures concurrent calls.
 

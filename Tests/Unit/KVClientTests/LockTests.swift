@@ -2,7 +2,7 @@ import KVClient
 import KVProtocols
 import Testing
 
-/// Tests/System/Locks tests the protocol on a real cluster. These tests cover the scope of `withLock`.
+/// Tests/System/Coordination tests the protocol on a real cluster. These tests cover the scope of `withLock`.
 @Suite struct LockTests {
     private let acquired = ScriptedStore.Reply.json(
         #"{"committed":true,"results":[{"op":"put","key":"job","status":200,"version":"2.3.18"}]}"#)

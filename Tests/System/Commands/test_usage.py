@@ -4,8 +4,8 @@ import base64
 import json
 import urllib.parse
 
-from case import Case
 from harness import resp
+from harness.case import Case
 from harness.configuration import CONTROLLER
 from harness.ports import free_address, host_port
 from harness.processes import output

@@ -1,6 +1,6 @@
 """Permissions on a node's client port, on the active controller, and through a node that forwards to it."""
 
-from case import Case
+from harness.case import Case
 from harness.configuration import CONTROLLER
 from harness.embedded import EmbeddedCluster
 from harness.http import request

@@ -11,8 +11,8 @@ import threading
 import time
 
 import credential_rows as rows
-from case import Case
 from harness import certificates, processes
+from harness.case import Case
 from harness.embedded import EmbeddedCluster
 from harness.http import request
 from harness.joining import join

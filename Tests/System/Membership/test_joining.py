@@ -4,7 +4,7 @@ import json
 import pathlib
 import shutil
 
-from case import Case
+from harness.case import Case
 from harness.cluster import Cluster
 from harness.joining import join
 from harness.ports import host_port

@@ -3,8 +3,8 @@
 import json
 import shutil
 
-from case import Case
 from harness import certificates
+from harness.case import Case
 from harness.embedded import EmbeddedCluster
 
 

@@ -6,8 +6,8 @@ import shlex
 import ssl
 import subprocess
 
-from case import Case
 from harness import processes
+from harness.case import Case
 from harness.http import request
 
 

@@ -4,7 +4,7 @@ import re
 import shlex
 import shutil
 
-from case import Case
+from harness.case import Case
 from harness.embedded import EmbeddedCluster
 from harness.joining import join
 

@@ -6,8 +6,8 @@ import shutil
 import signal
 import subprocess
 
-from case import Case
 from harness import configuration, processes
+from harness.case import Case
 from harness.configuration import CONTROLLER
 from harness.http import request
 

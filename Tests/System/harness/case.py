@@ -1,4 +1,4 @@
-"""The steps that the tests share."""
+"""A test case that starts its own cluster, and runs the CLI against it."""
 
 import os
 import pathlib
@@ -6,13 +6,13 @@ import subprocess
 import tempfile
 import unittest
 
-from harness import processes
-from harness.cluster import Cluster
-from harness.configuration import FAST_DETECTION
-from harness.http import SECURITY, request
-from harness.ports import host_port
-from harness.program import executable
-from harness.waiting import await_ready
+from . import processes
+from .cluster import Cluster
+from .configuration import FAST_DETECTION
+from .http import SECURITY, request
+from .ports import host_port
+from .program import executable
+from .waiting import await_ready
 
 
 class Case(unittest.TestCase):

@@ -13,7 +13,7 @@ import re
 import urllib.parse
 from concurrent.futures import ThreadPoolExecutor
 
-from case import Case
+from harness.case import Case
 from harness.embedded import EmbeddedCluster
 from harness.http import SECURITY, request
 

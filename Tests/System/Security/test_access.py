@@ -6,8 +6,8 @@ import shutil
 import subprocess
 import time
 
-from case import Case
 from harness import certificates
+from harness.case import Case
 from harness.embedded import EmbeddedCluster
 from harness.http import SECURITY, request
 from harness.joining import join
