@@ -35,7 +35,7 @@ INJECTIONS ?= 200
 # The release to upgrade from. Its binary is built once and kept.
 RELEASED_KV := .build/releases/$(shell sed -n 's/^RELEASE = "\(.*\)"/\1/p' Tests/System/harness/program.py)/kv
 
-# The example engines. A compiler comes with Swift where the system has none.
+# The plugins. A compiler comes with Swift where the system has none.
 ifeq ($(origin CC),default)
 CC := $(shell command -v cc || command -v clang || echo cc)
 endif
@@ -119,8 +119,7 @@ $(PLUGINS)/libkv_tiny.so: Sources/Backends/PluginExamples/tiny/kv_tiny.c $(PLUGI
 $(PLUGINS)/libkv_page.so: Sources/Backends/PluginExamples/page/kv_page.c $(PLUGIN_HEADER)
 	$(call build_plugin,$(CC),-pthread)
 
-$(PLUGINS)/libkv_rocksdb.so: Sources/Backends/PluginExamples/rocksdb/kv_rocksdb.cc $(PLUGIN_HEADER) \
-		$(wildcard Sources/Backends/PluginExamples/rocksdb/*.h)
+$(PLUGINS)/libkv_rocksdb.so: Sources/Backends/RocksDB/kv_rocksdb.cc $(PLUGIN_HEADER) $(wildcard Sources/Backends/RocksDB/*.h)
 	$(call build_plugin,$(CXX) -std=c++20,-lrocksdb -pthread)
 
 .PHONY: test

@@ -12,8 +12,8 @@ extension Trait where Self == ConditionTrait {
     static func needs(_ program: String) -> Self { .enabled(if: TestRun.isInstalled(program), "install \(program)") }
 }
 
-/// The backends in `Sources/Backends/PluginExamples`, built as the guide describes, and optionally one more that a
-/// developer wants to test.
+/// RocksDB and the backends in `Sources/Backends/PluginExamples`, built as the guide describes, and optionally one more
+/// that a developer wants to test.
 enum PluginExamples {
     static let root = Repository.root.path
 
