@@ -3,7 +3,7 @@
 import pathlib
 
 from case import KEYS, Case
-from Failover.relay import Relay
+from Clients.relay import Relay
 from harness.http import get_json
 from harness.ports import host_port
 from harness.waiting import eventually, problem_of
