@@ -8,8 +8,6 @@ public final class ConformanceStore {
     public private(set) var backend: any StorageBackend
     /// The backend's data directory.
     public let directory: String
-    /// An alias of `directory`, kept for source compatibility.
-    public var folder: String { directory }
     /// The seed for the case's random choices.
     public let seed: UInt64
 

@@ -9,8 +9,8 @@ package struct BackupSupport: Codable, Sendable {
     package let isAvailable: Bool
     /// Whether the client's token permits setting a version floor, which requires write permission for all keys.
     package let mayRaiseVersions: Bool
-    /// The cluster level. Release 0.2.0 does not send it.
-    package let level: Int?
+    /// The cluster level.
+    package let level: Int
 
     package init(partitions: Int, isAvailable: Bool, mayRaiseVersions: Bool, level: Int) {
         self.partitions = partitions

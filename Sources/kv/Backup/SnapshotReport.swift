@@ -15,14 +15,7 @@ struct SnapshotReport {
         do {
             _ = try await client.request(.post, path)
         } catch {
-            if let warning = Self.warning(for: error, action: action) { Output.note(warning) }
+            Output.note("warning: cannot record this \(action) in the audit trail: \(error.message)")
         }
-    }
-
-    /// Returns the warning for a failed report, or `nil` for releases before 0.4.0. Those releases lack the route, so
-    /// they return 404, or 403 for the read-only token of a save.
-    static func warning(for error: CommandFailure, action: String) -> String? {
-        if error.httpStatus == 404 || error.httpStatus == 403 && action == "save" { return nil }
-        return "warning: cannot record this \(action) in the audit trail: \(error.message)"
     }
 }

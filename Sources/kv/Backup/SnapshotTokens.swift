@@ -90,12 +90,7 @@ struct SnapshotTokens {
         }
         guard isAdministrator else { return .skip(reason: "that needs an admin token") }
         let cluster = ClusterTokens(target)
-        let current: TokenLedger
-        do { current = try await cluster.fetchBackup() } catch let failure as CommandFailure
-            where failure.httpStatus == 404
-        {
-            return .skip(reason: "that needs release 0.3.0 or later on the controller")
-        }
+        let current: TokenLedger = try await cluster.fetchBackup()
         guard isForced || !Self.fingerprints(of: saved).isDisjoint(with: Self.fingerprints(of: current)) else {
             return .skip(reason: "they belong to another cluster; to add them anyway, use --tokens")
         }

@@ -105,9 +105,7 @@ struct EndpointProbe: Sendable {
                 "cannot reach the controller through the node \(node) (\(endpoint.url)): \(cause). "
                     + "Check that the controller is running, and set --url to its address", isTransient: isTransient)
         }
-        guard let url = health.controller else {
-            throw failure("the node does not report its controller, possibly because it runs an older release")
-        }
+        guard let url = health.controller else { throw failure("the node does not report its controller") }
         var controller = endpoint.sibling(at: url)
         guard controller.usesTLS || !endpoint.usesTLS else { throw failure("\(url) does not use TLS") }
         let controllerHealth: ServerHealth

@@ -69,14 +69,7 @@ struct DismissSplit: AsyncParsableCommand {
 
     func run() async throws {
         let client: CommandClient = target.controllerClient()
-        let response: ServerResponse
-        do throws(CommandFailure) {
-            response = try await client.request(.post, "/alarm/acknowledge?split=true")
-        } catch {
-            guard error.httpStatus == 400 else { throw error }
-            throw CommandFailure(
-                .error, "servers before 0.6.0 have no alarm for a split; follow the steps of `kv status`")
-        }
+        let response: ServerResponse = try await client.request(.post, "/alarm/acknowledge?split=true")
         let names: [String] = try client.decode(AcknowledgedDocument.self, from: response).acknowledged
         Output.note(
             "this side continues without \(names.joined(separator: ", ")), where clients may still write. Stop each one, "

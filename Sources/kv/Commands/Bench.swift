@@ -32,9 +32,8 @@ struct BenchBackends: AsyncParsableCommand {
             """)
 
     @Option(help: "An existing directory for the temporary data.", completion: .directory) var path = "."
-    @Option(
-        name: [.customLong("backends"), .long], help: "Comma-separated backends. Defaults to all durable backends.")
-    var engines: String?
+    @Option(help: "Comma-separated backends. Defaults to all durable backends.")
+    var backends: String?
     @Option(
         help: ArgumentHelp("Also benchmark the backend in this shared library. Can be repeated.", valueName: "library"))
     var plugin: [String] = []
@@ -42,8 +41,8 @@ struct BenchBackends: AsyncParsableCommand {
         String?
     @Option(help: "Comma-separated value sizes, such as 100,4KiB.") var sizes: String?
     @Option(help: "Comma-separated numbers of concurrent callers, whose operations are batched.") var writers: String?
-    @Option(name: [.customLong("duration"), .long], help: .duration("Time spent in backend calls per case and round."))
-    var seconds: DurationArgument<Seconds>?
+    @Option(help: .duration("Time spent in backend calls per case and round."))
+    var duration: DurationArgument<Seconds>?
     @Option(help: "End a case early after this many operations.") var operations: Int?
     @Option(help: "The number of rounds. Each round starts with new stores.") var rounds: Int?
     @Option(help: "The number of keys per store. Reduced for large values.") var keys: Int?
@@ -82,7 +81,7 @@ struct BenchBackends: AsyncParsableCommand {
         }
         if let sizes { plan.valueSizes = try ByteSize.parseList(sizes, option: "--sizes") }
         if let writers { plan.writerCounts = try BenchBackends.parseIntegers(writers, "--writers") }
-        plan.secondsPerCell = seconds?.seconds ?? plan.secondsPerCell
+        plan.secondsPerCell = duration?.seconds ?? plan.secondsPerCell
         plan.maximumOperationsPerCell = operations ?? plan.maximumOperationsPerCell
         plan.rounds = rounds ?? plan.rounds
         plan.maximumKeyCount = keys ?? plan.maximumKeyCount
@@ -97,7 +96,7 @@ struct BenchBackends: AsyncParsableCommand {
                 BenchBackends.pluginBackend(library), options: [:], in: FileManager.default.temporaryDirectory.path)
         }
         return try plugins
-            + (engines.map(BenchBackends.splitList) ?? CompareSelection.installedDurableTypes).flatMap { type in
+            + (backends.map(BenchBackends.splitList) ?? CompareSelection.installedDurableTypes).flatMap { type in
                 let baselines = noBaselines ? [] : Baselines.of(backend: type)
                 let backend = BenchContender(
                     backend: try BackendRegistry.factory(type: type), baseline: baselines.first?.name)

@@ -44,7 +44,7 @@ struct BenchCluster: AsyncParsableCommand {
     var valueBytes = ByteSize(bytes: 100)
     @Option(help: "Send this many operations per second in total, on a fixed schedule.") var rate: Int?
     @Option(help: .duration("The length of the warm-up.")) var warmUp = DurationArgument<Seconds>(seconds: 3)
-    @Option(name: [.customLong("duration"), .long], help: .duration("The length of the measurement.")) var seconds =
+    @Option(help: .duration("The length of the measurement.")) var duration =
         DurationArgument<Seconds>(seconds: 10)
     @Option(help: ArgumentHelp("The request timeout, such as 10s.", valueName: "duration"))
     var timeout = DurationArgument<Milliseconds>(seconds: 20)
@@ -105,7 +105,7 @@ struct BenchCluster: AsyncParsableCommand {
         )
         (plan.valueBytes, plan.rate, plan.seed, plan.prefix) = (valueBytes.bytes, rate, seed, prefix)
         plan.warmUpSeconds = try warmUp.wholeSeconds(for: "--warm-up")
-        plan.measurementSeconds = try seconds.wholeSeconds(for: "--duration")
+        plan.measurementSeconds = try duration.wholeSeconds(for: "--duration")
         plan.timeoutSeconds = try timeout.wholeSeconds(for: "--timeout")
         (plan.preloadsRecords, plan.checksContent) = (load, check)
         let problems = plan.problems

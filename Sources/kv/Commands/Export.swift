@@ -26,7 +26,7 @@ struct Export: AsyncParsableCommand {
     @Option(help: "Export only keys with this prefix.")
     var prefix: String?
 
-    @Flag(name: [.long, .customLong("replace")], help: "Overwrite the file if it exists.")
+    @Flag(help: "Overwrite the file if it exists.")
     var force = false
 
     @Argument(help: "The file to write, or - for standard output.", completion: .file()) var file = "-"

@@ -12,7 +12,7 @@ struct ListBackends: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     @Option(
-        name: [.customLong("plugin"), .long],
+        name: .customLong("plugin"),
         help: .plugin("Load this shared library and list the options that it declares."),
         completion: .file(extensions: ["so"]))
     var library: String?

@@ -42,16 +42,14 @@ struct Policy: AsyncParsableCommand {
         guard requestsChange else { return try show(response, client) }
         let current: PolicyDocument = try client.decode(PolicyDocument.self, from: response)
         let requested: ReplicationPolicy = try requestedPolicy(basedOn: current)
-        let plan: ServerResponse? = try await fetchPlan(for: requested, client)
-        if dryRun, output.output == .json, let plan { return plan.printJSON() }
-        let document: PolicyPlanDocument? = try plan.map { try client.decode(PolicyPlanDocument.self, from: $0) }
-        let lines: [String] =
-            ["now: \(current.text)", "new: \(requested.text)"] + (document.map { Self.explain($0, requested) } ?? [])
+        let query = "replicas=\(requested.replicas)&write_quorum=\(requested.write)&read_quorum=\(requested.read)"
+        let planResponse: ServerResponse = try await client.request(.get, "/policy/plan?\(query)")
+        if dryRun, output.output == .json { return planResponse.printJSON() }
+        let plan: PolicyPlanDocument = try client.decode(PolicyPlanDocument.self, from: planResponse)
+        let lines: [String] = ["now: \(current.text)", "new: \(requested.text)"] + Self.explain(plan, requested)
         lines.forEach(dryRun ? Output.line : Output.note)
         guard !dryRun else { return Output.note("dry run: nothing was changed") }
-        if document.map({ $0.removed > $0.added }) ?? (requested.replicas < current.replicas), !yes {
-            try confirmReplicaDeletion()
-        }
+        if plan.removed > plan.added, !yes { try confirmReplicaDeletion() }
         let body = PolicyDocument.UpdateBody(
             replicas: requested.replicas, writeQuorum: requested.write, readQuorum: requested.read)
         try show(
@@ -68,20 +66,6 @@ struct Policy: AsyncParsableCommand {
                 read: readQuorum ?? majority ?? current.readQuorum)
         } catch {
             throw CommandFailure(.error, "invalid policy: \(error)")
-        }
-    }
-
-    /// Fetches the plan for a policy change. Returns `nil` if the controller is older than 0.4.0, so that the policy
-    /// can still be changed during an upgrade.
-    private func fetchPlan(for policy: ReplicationPolicy, _ client: CommandClient) async throws -> ServerResponse? {
-        let path: String =
-            "/policy/plan?replicas=\(policy.replicas)&write_quorum=\(policy.write)&read_quorum=\(policy.read)"
-        do {
-            return try await client.request(.get, path)
-        } catch {
-            guard error.httpStatus == 404 else { throw error }
-            guard dryRun else { return nil }
-            throw CommandFailure(.error, "this controller cannot explain a change; upgrade it, or omit --dry-run")
         }
     }
 

@@ -92,15 +92,14 @@ struct RestoreSnapshot: AsyncParsableCommand {
         let cluster = try await RestoreTarget(target, temporaryDirectory: temporaryDirectory)
         let source = try RestoreSource(input, temporaryDirectory: temporaryDirectory)
         let selection = try partitions.map {
-            try PartitionSelection($0, partitionCount: cluster.backupSupport?.partitions)
+            try PartitionSelection($0, partitionCount: cluster.backupSupport.partitions)
         }
         // Without `--tokens`, a restore that is limited by `--prefix` or `--partitions` acts like `--no-tokens`,
         // because restoring some keys should not change who has access.
         let tokenPlan = try await SnapshotTokens(target).plan(
             source.head.tokens, tokensFlag: tokens ?? (key ?? prefix ?? partitions).map { _ in false })
         let survey = SnapshotSurvey(
-            keyPrefix: try effectivePrefix(of: source.head), isOneKey: key != nil, partitions: selection,
-            isExpiryExact: cluster.hasFullRestoreLevel)
+            keyPrefix: try effectivePrefix(of: source.head), isOneKey: key != nil, partitions: selection)
         try await checkLosses(source.head, cluster, survey)
         let restore = Restore(
             source, into: cluster, mode: replace ? .replace : overwrite ? .overwrite : .keep, survey, tokens: tokenPlan)
@@ -119,10 +118,9 @@ struct RestoreSnapshot: AsyncParsableCommand {
         if let lost = head.lostPartitions {
             Output.note("warning: the snapshot's cluster had lost the keys of its partitions \(Wording.ranges(lost))")
         }
-        guard survey.keyPrefix.isEmpty, let count = cluster.backupSupport?.partitions,
-            let gap = await PartitionLoss.fetch(through: cluster.client)?.gap(in: head)
+        guard survey.keyPrefix.isEmpty, let gap = await PartitionLoss.fetch(through: cluster.client)?.gap(in: head)
         else { return }
-        let selected: Set<Int> = survey.partitions?.selectedPartitions ?? Set(0..<count)
+        let selected: Set<Int> = survey.partitions?.selectedPartitions ?? Set(0..<cluster.backupSupport.partitions)
         guard !selected.isDisjoint(with: gap.partitions) else { return }
         guard partitions == nil || force else {
             throw CommandFailure(

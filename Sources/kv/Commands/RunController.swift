@@ -14,7 +14,7 @@ struct RunController: AsyncParsableCommand {
     var listen: String?
 
     @Option(
-        name: [.customLong("data-dir"), .long], help: ArgumentHelp("The data directory.", valueName: "dir"),
+        name: .customLong("data-dir"), help: ArgumentHelp("The data directory.", valueName: "dir"),
         completion: .directory)
     var data: String?
 

@@ -30,7 +30,7 @@ struct RunNode: AsyncParsableCommand {
     var peerListen: String?
 
     @Option(
-        name: [.customLong("data-dir"), .long], help: ArgumentHelp("The data directory.", valueName: "dir"),
+        name: .customLong("data-dir"), help: ArgumentHelp("The data directory.", valueName: "dir"),
         completion: .directory)
     var data: String?
 

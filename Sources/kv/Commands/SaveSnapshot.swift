@@ -30,7 +30,7 @@ struct SaveSnapshot: AsyncParsableCommand {
     var node: String?
 
     @Option(
-        name: [.customLong("data-dir"), .long],
+        name: .customLong("data-dir"),
         help: ArgumentHelp("Save this data directory of a stopped node.", valueName: "dir"), completion: .directory)
     var folder: String?
 
@@ -49,7 +49,7 @@ struct SaveSnapshot: AsyncParsableCommand {
             valueName: "dir"), completion: .directory)
     var tempDir: String?
 
-    @Flag(name: [.long, .customLong("replace")], help: "Overwrite the file if it exists.")
+    @Flag(help: "Overwrite the file if it exists.")
     var force = false
 
     @Argument(help: "The file to write, or - for standard output.", completion: .file()) var file: String
@@ -59,7 +59,7 @@ struct SaveSnapshot: AsyncParsableCommand {
         if folder == nil, plugin != nil { throw ValidationError("--plugin requires --data-dir") }
         if folder != nil, node != nil || prefix != nil {
             throw ValidationError(
-                "--data-dir (--folder) saves the whole directory and cannot be combined with --node or --prefix")
+                "--data-dir saves the whole directory and cannot be combined with --node or --prefix")
         }
     }
 
@@ -111,22 +111,15 @@ struct SaveSnapshot: AsyncParsableCommand {
             source: node == nil ? .cluster : .node, name: node ?? health.cluster, createdAt: WallClock.milliseconds(),
             prefix: prefix ?? "")
         head.clusterID = health.clusterID
-        if node == nil {
-            head.lostPartitions = await PartitionLoss.fetch(through: client)?.partitions
-            if let lost = head.lostPartitions {
-                Output.note(
-                    "warning: this snapshot lacks the keys that a recovery has lost in the partitions "
-                        + "\(Wording.ranges(lost)); keep an earlier snapshot, and restore it as `kv status` shows")
-            }
-            if head.prefix.isEmpty { head.tokens = await SnapshotTokens(target).fetch() }
-            if let support = try await BackupSupport.fetch(from: client) {
-                return try await savePartitions(head, support, from: client, to: output)
-            }
+        guard node == nil else { return try await saveListing(head, from: client, to: output) }
+        head.lostPartitions = await PartitionLoss.fetch(through: client)?.partitions
+        if let lost = head.lostPartitions {
             Output.note(
-                "warning: this snapshot can contain parts of concurrent transactions; for point-in-time snapshots, "
-                    + "upgrade the cluster and run `kv upgrade finish`")
+                "warning: this snapshot lacks the keys that a recovery has lost in the partitions "
+                    + "\(Wording.ranges(lost)); keep an earlier snapshot, and restore it as `kv status` shows")
         }
-        return try await saveListing(head, from: client, to: output)
+        if head.prefix.isEmpty { head.tokens = await SnapshotTokens(target).fetch() }
+        return try await savePartitions(head, BackupSupport.fetch(from: client), from: client, to: output)
     }
 
     /// Saves a point-in-time copy of each partition.
@@ -153,7 +146,7 @@ struct SaveSnapshot: AsyncParsableCommand {
         return try writer.finish()
     }
 
-    /// Saves the keys by listing them page by page, which does not give a point-in-time copy.
+    /// Saves one node's keys by listing them page by page, which does not give a point-in-time copy.
     private func saveListing(
         _ head: SnapshotHead, from client: CommandClient, to output: SnapshotOutput
     ) async throws -> SnapshotEnd {
@@ -175,7 +168,7 @@ struct SaveSnapshot: AsyncParsableCommand {
             "/keys",
             [
                 ("prefix", prefix), ("limit", String(List.keysPerPage)), ("cursor", cursor), ("values", "true"),
-                ("node", node), ("consistency", node == nil ? nil : "local"),
+                ("node", node), ("consistency", "local"),
             ])
         return try await SaveSnapshot.fetchCompletePage(Retry(for: SaveSnapshot.retryTimeout)) {
             try await client.fetchDocument(path, as: KeysDocument.self)

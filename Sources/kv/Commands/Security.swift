@@ -107,7 +107,7 @@ struct Security: AsyncParsableCommand {
         @OptionGroup var options: TokenOptions
         @Argument(help: "The token's name: \(AccessToken.nameRequirements).") var name: String
         @Option(
-            name: [.customLong("permissions"), .long],
+            name: .customLong("permissions"),
             help: ArgumentHelp("The token's permissions: metrics, read, write or admin.", valueName: "level"),
             transform: AddToken.parsePermissions(from:)) var rights =
             Grant.Rights.read

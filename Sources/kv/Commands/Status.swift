@@ -75,7 +75,7 @@ struct Status: AsyncParsableCommand {
         }
         if output.output != .json { print(health, nodes) }
         guard probe else { return }
-        let report: ProbeReport = try await runProbe(nodes, client)
+        let report: ProbeReport = try await runProbe(client)
         if output.output == .json {
             Terminal.write(Output.json(try report.insertProbes(into: response.body)))
         } else {
@@ -86,14 +86,7 @@ struct Status: AsyncParsableCommand {
         }
     }
 
-    private func runProbe(_ nodes: NodesDocument, _ client: CommandClient) async throws -> ProbeReport {
-        let outdatedNodes: [String] = nodes.nodes.filter(\.exposesProbeKeys).map(\.name)
-        guard outdatedNodes.isEmpty else {
-            throw CommandFailure(
-                .error,
-                "cannot probe, because releases before 0.5.0 would show the probe's keys to watchers; first upgrade "
-                    + outdatedNodes.joined(separator: ", "))
-        }
+    private func runProbe(_ client: CommandClient) async throws -> ProbeReport {
         let map: MapDocument = try await client.fetchDocument("/map", as: MapDocument.self)
         return try await ClusterProbe(map: map, target: target, server: try await client.currentEndpoint()).run()
     }
@@ -156,11 +149,6 @@ extension HealthDocument {
 }
 
 extension NodeDocument {
-    /// Whether the node runs a release before 0.5.0, which would send the keys of `kv status --probe` to watchers.
-    fileprivate var exposesProbeKeys: Bool {
-        !version.isEmpty && version.split(separator: ".").compactMap { Int($0) }.lexicographicallyPrecedes([0, 5])
-    }
-
     /// The backend's name for display. A plugin chooses its own name, so the backend type is added in parentheses to
     /// distinguish the plugin from a built-in backend of that name.
     fileprivate var backendText: String {

@@ -57,9 +57,6 @@ struct Top: AsyncParsableCommand {
     }
 
     private static func explain(_ failure: CommandFailure) -> CommandFailure {
-        if failure.problemCode == "unknown_path" {
-            return CommandFailure(.error, "kv top needs servers of version 0.6.0 or later; upgrade them first")
-        }
         var failure: CommandFailure = failure
         if failure.problemCode == nil {
             failure.message += "\nWithout a controller, run `kv top --node NAME --url URL` with that node's own URL."

@@ -44,7 +44,7 @@ struct Transact: AsyncParsableCommand {
     var putFile: [String] = []
     @Option(help: .duration("The time to live of all values that are put, and of counters that are created."))
     var ttl: DurationArgument<Seconds>?
-    @Flag(name: .customLong("keep-ttl"), help: "Keep the expiry of the keys that are put. Needs cluster level 10.")
+    @Flag(name: .customLong("keep-ttl"), help: "Keep the expiry of the keys that are put.")
     var keepTTL = false
     @Option(help: ArgumentHelp("Increment a counter.", valueName: "key=amount")) var incr: [String] = []
     @Option(help: ArgumentHelp("Delete the key.", valueName: "key")) var del: [String] = []

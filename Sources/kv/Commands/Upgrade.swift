@@ -55,7 +55,7 @@ struct Upgrade: AsyncParsableCommand {
         @OptionGroup var target: TargetOptions
         @Argument(help: "The node's name.") var name: String
 
-        /// How long `waitUntil` polls, in seconds. A leadership transfer takes only a few seconds unless something
+        /// How long to wait, in seconds. A leadership transfer takes only a few seconds unless something
         /// blocks it.
         private static let timeoutSeconds = 60
 
@@ -63,40 +63,18 @@ struct Upgrade: AsyncParsableCommand {
             let client = target.controllerClient()
             let nodePath = "/nodes/\(name.percentEncoded)"
             _ = try await client.request(.post, nodePath + "/hand-over")
-            try await waitUntil(failure: "is still a leader") {
-                try await client.fetchDocument(nodePath, as: NodeDocument.self).leading == 0
-            }
+            try await waitUntilNotLeading(nodePath, client)
             try await refreshLeaderHints(client)
-            let upgrade = try await client.fetchDocument("/upgrade", as: UpgradeDocument.self)
-            // A node that reports no level runs a binary of cluster level 5, which closes its clients' connections at
-            // shutdown, even during a request. After a hand-over request, the controller therefore rejects such a
-            // node's heartbeats. The node then responds with 503, and its clients switch to other nodes. Wait until the
-            // node fails requests.
-            if upgrade.waitingFor.contains(name),
-                try await client.fetchDocument(nodePath, as: NodeDocument.self).level == nil
-            {
-                try await waitUntil(failure: "is no longer a leader, but still accepts requests") {
-                    // The request is repeated, because the node's last heartbeat may have claimed leadership that other
-                    // nodes had already taken over.
-                    _ = try await client.request(.post, nodePath + "/hand-over")
-                    // Any key will do, because a rejected node fails every request.
-                    return try await client.currentEndpoint().send(.get, "/kv/any?node=\(name.percentEncoded)").status
-                        >= 500
-                }
-                // Give the node's clients time to notice the rejection with their next request.
-                try await Task.sleep(for: .seconds(1))
-            }
             Output.note("\(name) is no longer a leader; restart it with the new binary")
         }
 
-        /// - Parameter failure: the node's state after a timeout, as the words that follow its name in the error.
-        private func waitUntil(failure: String, _ isDone: () async throws -> Bool) async throws {
+        private func waitUntilNotLeading(_ nodePath: String, _ client: CommandClient) async throws {
             for _ in 0..<Self.timeoutSeconds * 4 {
-                if try await isDone() { return }
+                if try await client.fetchDocument(nodePath, as: NodeDocument.self).leading == 0 { return }
                 try await Task.sleep(for: .milliseconds(250))
             }
             throw CommandFailure(
-                .error, "\(name) \(failure) after \(Self.timeoutSeconds) s; run `kv status` for details")
+                .error, "\(name) is still a leader after \(Self.timeoutSeconds) s; run `kv status` for details")
         }
 
         /// Makes every other node discover the new leaders, by listing keys through it. A node without a replica of a

@@ -241,9 +241,7 @@ struct NodeJoin {
     static func defaultBackend(
         clusterBackend: String?, options: [String], in factories: [BackendFactory] = BackendRegistry.standard
     ) -> String {
-        // Earlier releases defaulted to sqlite, so existing command lines may pass sqlite's options without
-        // `--backend`.
-        let candidates = [clusterBackend, BackendRegistry.defaultType, "sqlite"]
+        let candidates = [clusterBackend, BackendRegistry.defaultType]
             .compactMap { type in factories.first { $0.type == type } }
             .filter { !$0.loadsLibrary && BackendRegistry.isInstalled(type: $0.type, in: factories) }
         let chosen = candidates.first { options.allSatisfy($0.options.contains) } ?? candidates.first

@@ -34,27 +34,19 @@ struct ImportWriter: Sendable {
         case rejected(String)
     }
 
-    /// The largest difference at which two expiry times count as equal. Expiry times are sent as TTLs, so latency
-    /// shifts them slightly.
+    /// The largest difference at which two expiry times count as equal. An import sends them as TTLs, so
+    /// latency shifts them slightly.
     private static let expiryToleranceMilliseconds: UInt64 = 1_000
-    /// A hundred years in milliseconds, the longest TTL that servers accept.
-    static let maximumTTLMilliseconds: UInt64 = 3_153_600_000_000
 
     let store: StoreClient
     let overwrites: Bool
     let isDryRun: Bool
     var purpose = WritePurpose.importing
-    /// Whether a write of a single entry sends the absolute expiry time instead of a TTL.
-    var sendsAbsoluteExpiry = false
     var recorder: UndoRecorder?
 
-    /// Whether a key's expiry time in the cluster (`stored`) matches its expiry time in a snapshot (`saved`). In both,
-    /// 0 means that the key does not expire.
-    /// - Parameter isExact: whether the restore sends absolute expiry times. If so, the times must be within
-    ///   `expiryToleranceMilliseconds`. Otherwise it sends TTLs, which clock skew shifts, so the times match if both
-    ///   are 0 or neither is.
-    static func expiryMatches(_ saved: UInt64, stored: UInt64, isExact: Bool) -> Bool {
-        isExact ? max(saved, stored) - min(saved, stored) <= expiryToleranceMilliseconds : (saved == 0) == (stored == 0)
+    /// Whether two expiry times count as equal. 0 means that the key does not expire.
+    static func expiryMatches(_ first: UInt64, _ second: UInt64) -> Bool {
+        max(first, second) - min(first, second) <= expiryToleranceMilliseconds
     }
 
     /// Whether this is a restore that overwrites existing keys. Such a restore writes a key even if the key already has
@@ -182,13 +174,9 @@ struct ImportWriter: Sendable {
     }
 
     private func matches(_ stored: Entry, _ entry: ImportEntry) -> Bool {
-        let expiresAt = stored.expiresAt ?? 0
-        if purpose == .restoring {
-            return stored.value == entry.value
-                && Self.expiryMatches(entry.expiresAt, stored: expiresAt, isExact: sendsAbsoluteExpiry)
-        }
-        let expiryDifference = max(expiresAt, entry.expiresAt) - min(expiresAt, entry.expiresAt)
-        return stored.value == entry.value && (!overwrites || expiryDifference <= Self.expiryToleranceMilliseconds)
+        let comparesExpiry: Bool = overwrites || purpose == .restoring
+        return stored.value == entry.value
+            && (!comparesExpiry || Self.expiryMatches(entry.expiresAt, stored.expiresAt ?? 0))
     }
 
     /// Sends the writes. Returns `false` if a condition failed and nothing was written.
@@ -207,12 +195,10 @@ struct ImportWriter: Sendable {
     }
 
     private func put(_ entry: ImportEntry, _ condition: StoreClient.Condition) async throws(StoreError) {
-        if sendsAbsoluteExpiry {
+        if purpose == .restoring {
             return try await store.put(entry.key, entry.value, expiresAt: entry.expiresAt, condition)
         }
-        var ttl: Duration? = Self.ttl(of: entry)
-        if purpose == .restoring { ttl = ttl.map { min($0, .milliseconds(Self.maximumTTLMilliseconds)) } }
-        try await store.put(entry.key.description, entry.value, ttl: ttl, condition)
+        try await store.put(entry.key.description, entry.value, ttl: Self.ttl(of: entry), condition)
     }
 
     private static func ttl(of entry: ImportEntry) -> Duration? {

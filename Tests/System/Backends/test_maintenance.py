@@ -59,7 +59,7 @@ class MaintenanceTests(BackendCase):
     def test_a_new_data_directory_cannot_be_inside_another(self):
         self.start(LMDB)
         before, inner = self.entries("worker1"), self.data("worker1") / "a/b"
-        join = ["node", "--join", self.cluster.url(), "--name", "inner", "--data", inner]
+        join = ["node", "--join", self.cluster.url(), "--name", "inner", "--data-dir", inner]
         convert = ["backend", "convert", "--from", self.data("worker1"), "--to", f"sqlite:{inner}"]
         for command in join, convert:
             self.assertIn("is inside the data directory", self.kv(*command, status=1))

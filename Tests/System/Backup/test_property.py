@@ -53,7 +53,7 @@ class PropertyTests(BackupCase):
         writer.write(source)
         with self.lock(source, "locks/held"):
             saved = contents(source)
-            self.shell(source.url(), "kv snapshot save --replace a.kvsnap")
+            self.shell(source.url(), "kv snapshot save --force a.kvsnap")
         self.shell(target.url(), f"kv snapshot restore {pick.choice(['a.kvsnap', '- < a.kvsnap'])}")
         self.assert_contents(target, saved)
 

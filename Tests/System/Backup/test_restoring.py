@@ -81,7 +81,7 @@ class PermissionTests(BackupCase):
         security = os.path.join(self.folder, "security")
         cluster = Cluster(self.binary, self.folder, 1, settings={"partitions": 1, "security_folder": security})
         cluster.command("security", "init")
-        options = {"reader": [], "writer": ["--rights", "write"], "tenant": ["--rights", "write", "--prefix", "app/"]}
+        options = {"reader": [], "writer": ["--permissions", "write"], "tenant": ["--permissions", "write", "--prefix", "app/"]}
         tokens = {name: cluster.command("security", "add", name, *more).strip() for name, more in options.items()}
         self.addCleanup(cluster.kill)
         cluster.start(wait=False)
@@ -110,7 +110,7 @@ class ReleaseTests(BackupCase):
         released = os.path.abspath(os.environ["RELEASED_KV"])
         cluster = self.cluster(nodes=3, binary=released)
         put(cluster, "key")
-        copy = "kv snapshot save --replace a.kvsnap; kv snapshot restore a.kvsnap"
+        copy = "kv snapshot save --force a.kvsnap; kv snapshot restore a.kvsnap"
         for server in (None, *cluster.servers.values()):
             if server:
                 server.stop()

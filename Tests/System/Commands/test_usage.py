@@ -24,7 +24,7 @@ class UsageTests(Case):
     def test_du_and_top_show_a_token_only_what_it_may_read(self):
         cluster = self.start(secure=True)
         admin = self.environment["KV_TOKEN"]
-        jobs = self.kv("security", "add", "jobs", "--rights", "write", "--prefix", "jobs/", "--timeout", "60s")
+        jobs = self.kv("security", "add", "jobs", "--permissions", "write", "--prefix", "jobs/", "--timeout", "60s")
         self.put({"jobs/a:1": "12345", "jobs/a:2": "é" * 3_000, "jobs/b": "", "secret/1": "x" * 70_000, "plain": "1"})
         usage = json.loads(self.kv("du", "-o", "json", "--limit", "2"))
         self.assertEqual((usage["keys"], usage["bytes"]), (5, 76_041))

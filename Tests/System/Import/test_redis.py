@@ -371,7 +371,7 @@ class RedisImportTests(unittest.TestCase):
         folder = os.path.join(self.folder, "secured")
         cluster = RedisCluster(self.cluster.executable, folder, nodes=1, settings={"security_folder": security})
         cluster.command("security", "init")
-        token = cluster.command("security", "add", "importer", "--rights", "write", "--prefix", "{redis}").strip()
+        token = cluster.command("security", "add", "importer", "--permissions", "write", "--prefix", "{redis}").strip()
         authority = os.path.join(security, "ca.crt")
         self.addCleanup(vars(SECURITY).update, context=None, headers={})
         SECURITY.use(security)

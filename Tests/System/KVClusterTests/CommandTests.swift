@@ -37,7 +37,7 @@ import Testing
             let result = try await run(
                 Executable.path(),
                 ["bench", "cluster"] + servers + [
-                    "--mix", mix, "--records", "300", "--connections", "8", "--warm-up", "1", "--seconds", "1",
+                    "--mix", mix, "--records", "300", "--connections", "8", "--warm-up", "1", "--duration", "1",
                     "--check",
                     "--json", file,
                 ], log: "\(cluster.directory)/command")

@@ -78,7 +78,7 @@ import Testing
             let empty = try await compare(["--from", file])
             #expect(empty.status == 1 && empty.errors.contains("contains no keys"), "\(empty.errors)")
             for key in keys { #expect(try await cluster.command("put", key, "12345").status == 0) }
-            #expect(try await cluster.command("snapshot", "save", file, "--replace").status == 0)
+            #expect(try await cluster.command("snapshot", "save", file, "--force").status == 0)
         }
         let result = try await compare(Self.quick + ["--from", file, "--backends", "file,sqlite", "-o", "json"])
         try #require(result.status == 0, "\(result.errors)")

@@ -50,7 +50,7 @@ import Testing
         try await command.run("snapshot", "restore", "backup.kvs", "--replace", "--yes")
         #expect(try await store.get("app/key", as: String.self) == "before")
 
-        let token = try await command.run("security", "add", "reader", "--rights", "read")
+        let token = try await command.run("security", "add", "reader", "--permissions", "read")
         let access = try Access(
             token: token.trimmingCharacters(in: .whitespacesAndNewlines),
             authority: "\(command.directory)/security/ca.crt"

@@ -99,7 +99,8 @@ import Testing
             fingerprint = try #require(try JSON(Array(inspected.output.utf8))["content"].string)
 
             #expect(await cluster.stop("worker1") == 0)
-            let directory = try await cluster.command("snapshot", "save", "--folder", "data/worker1", path + ".folder")
+            let directory = try await cluster.command(
+                "snapshot", "save", "--data-dir", "data/worker1", path + ".folder")
             #expect(directory.status == 0, "\(directory.errors)")
             let keys = try await cluster.command("snapshot", "inspect", "--keys", path + ".folder")
             #expect(keys.output.contains("key-"), "\(keys.errors)")

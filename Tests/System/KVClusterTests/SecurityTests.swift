@@ -56,7 +56,10 @@ import Testing
     private func takesOverTokens(_ cluster: Cluster) async throws {
         let added = try await command(
             cluster,
-            ["security", "add", "app", "--config", cluster.configuration, "--rights", "write", "--prefix", "jobs/"])
+            [
+                "security", "add", "app", "--config", cluster.configuration, "--permissions", "write", "--prefix",
+                "jobs/",
+            ])
         let app = added.output.trimmingCharacters(in: .whitespacesAndNewlines)
         #expect(app.hasPrefix("app."))
         try await eventually("every process knows the new token") {

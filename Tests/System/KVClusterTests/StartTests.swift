@@ -128,7 +128,7 @@ import Testing
             attributes: [.posixPermissions: 0o700])
         try "mine".write(toFile: "\(cluster.directory)/documents/letter", atomically: true, encoding: .utf8)
         let foreign = try await cluster.failing(
-            "node", "--name", "worker1", "--config", cluster.configuration, "--data", "documents")
+            "node", "--name", "worker1", "--config", cluster.configuration, "--data-dir", "documents")
         #expect(foreign.status == 1 && foreign.errors.contains("letter"), "\(foreign.errors)")
         #expect(try FileManager.default.contentsOfDirectory(atPath: "\(cluster.directory)/documents") == ["letter"])
     }
@@ -136,7 +136,7 @@ import Testing
     /// Starts worker1 and worker2 on each other's directories.
     private func otherNode(_ cluster: Cluster) async throws {
         let flag = try await cluster.failing(
-            "node", "--name", "worker2", "--config", cluster.configuration, "--data", "data/worker1")
+            "node", "--name", "worker2", "--config", cluster.configuration, "--data-dir", "data/worker1")
         #expect(flag.status == 1 && flag.errors.contains("is already used at"), "\(flag.errors)")
 
         try swapDirectories(cluster)

@@ -16,7 +16,7 @@ class Joining(Case):
     def test_a_node_joins_restarts_changes_its_backend_and_leaves(self):
         cluster = self.start(nodes=2)
         self.kv("put", "key", "value")
-        command = [cluster.executable, "node", "--join", cluster.url(), "--name", "extra", "--data", "extra"]
+        command = [cluster.executable, "node", "--join", cluster.url(), "--name", "extra", "--data-dir", "extra"]
         options = ["--backend", "file", "--zone", "rack2/m7", "--weight", "150"]
         server = cluster.servers["extra"] = Server("extra", command + options, self.folder / "extra.log")
         server.start()
@@ -32,10 +32,10 @@ class Joining(Case):
         self.assertEqual(server.stop(), 0)
 
         with Cluster(cluster.executable, self.folder / "other", 1) as other:
-            self.kv("node", "--join", other.url(), "--data", "extra", fails="another cluster")
+            self.kv("node", "--join", other.url(), "--data-dir", "extra", fails="another cluster")
         self.kv("backend", "convert", "--from", "extra", "--to", "lmdb:converted")
         (self.folder / "converted").rename(self.folder / "moved")
-        server.command = [cluster.executable, "node", "--data", "moved"]
+        server.command = [cluster.executable, "node", "--data-dir", "moved"]
         cluster.nodes += ("extra",)
         cluster.start()
         after = cluster.ask("/nodes/extra")
@@ -87,7 +87,7 @@ class Joining(Case):
         self.rejected("separated by /", url, "--name", "new", "--zone", "rack/")
         self.rejected("another node", url, "--name", "new", "--listen", host_port(cluster.http["worker1"]))
         self.rejected("not a valid invitation", cluster.path)
-        self.kv("node", "--join", url, "--name", "new", "--data", cluster.data("worker1"), fails="not empty")
+        self.kv("node", "--join", url, "--name", "new", "--data-dir", cluster.data("worker1"), fails="not empty")
         self.kv("invite", "new", "--file", "missing/new.invite", fails="missing")
         self.assertNotIn("invited", self.kv("events"))
 
@@ -118,7 +118,7 @@ class Joining(Case):
         old = cluster.command("security", "add", "old").strip()
         stale = file.read_text()
         new = cluster.command("security", "add", "new").strip()
-        app = self.kv("security", "add", "app", "--rights", "write", "--prefix", "jobs/")
+        app = self.kv("security", "add", "app", "--permissions", "write", "--prefix", "jobs/")
         for token in (old, new, app):
             self.await_token(token, True)
         self.until(lambda: "jobs/" in cluster.command("security", "list"), "the saved tokens")
@@ -126,7 +126,7 @@ class Joining(Case):
         self.await_token(app, False)
 
         self.kv("security", "remove", "admin", fails="no admin token")
-        root = self.kv("security", "add", "root", "--rights", "admin")
+        root = self.kv("security", "add", "root", "--permissions", "admin")
         self.await_token(root, True)
         self.use(root)
         extra.kill()

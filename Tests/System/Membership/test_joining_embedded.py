@@ -21,7 +21,7 @@ class Embedded(Case):
         self.await_leading("extra")
         self.until(lambda: "extra" in cluster.ask("/health").get("controller_nodes", []), "a controller replica")
         self.environment["KV_URL"] = self.url(cluster.http["extra"])
-        app, admin = self.kv("security", "add", "app", "--rights", "admin"), self.environment["KV_TOKEN"]
+        app, admin = self.kv("security", "add", "app", "--permissions", "admin"), self.environment["KV_TOKEN"]
         self.await_token(app, True)
         self.use(app)
         self.kv("security", "remove", "admin")

@@ -18,7 +18,7 @@ class CombinedCallTests(unittest.TestCase):
         cls.store = Store(nodes=1, is_secure=True, limits={"max_value_bytes": 4_096})
         cls.addClassCleanup(cls.store.stop)
         cls.store.command("security", "init")
-        cls.token = cls.store.command("security", "add", "app", "--rights", "write", "--prefix", "app/").strip()
+        cls.token = cls.store.command("security", "add", "app", "--permissions", "write", "--prefix", "app/").strip()
         cls.store.start(wait=False)
 
     def setUp(self):

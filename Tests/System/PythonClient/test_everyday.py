@@ -113,7 +113,7 @@ class RejectionTests(unittest.TestCase):
         store.command("security", "init")
 
         def connect(rights):
-            token = store.command("security", "add", rights, "--rights", rights, "--prefix", "jobs/").strip()
+            token = store.command("security", "add", rights, "--permissions", rights, "--prefix", "jobs/").strip()
             ca = os.path.join(store.folder, "security", "ca.crt")
             return self.enterContext(Client(store.front, ca=ca, token=token, timeout=60))
 

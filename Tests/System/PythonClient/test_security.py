@@ -62,7 +62,7 @@ class SecurityTests(AsyncCase):
                         act()
 
     def test_token_for_some_keys(self):
-        token = self.store.command("security", "add", "app", "--rights", "write", "--prefix", "jobs/").strip()
+        token = self.store.command("security", "add", "app", "--permissions", "write", "--prefix", "jobs/").strip()
         with Client(self.store.front, ca=self.ca, token=token, timeout=60) as client:
 
             def is_known():

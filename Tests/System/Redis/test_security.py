@@ -10,12 +10,12 @@ from harness.waiting import eventually
 from support import Case, new_cluster
 
 TOKENS = {
-    "writer": ("--rights", "write", "--prefix", "{redis}"),
-    "reader": ("--rights", "read", "--prefix", "{redis}"),
-    "stranger": ("--rights", "write", "--prefix", "{other}"),
-    "narrow": ("--rights", "write", "--prefix", "{redis}0/"),
+    "writer": ("--permissions", "write", "--prefix", "{redis}"),
+    "reader": ("--permissions", "read", "--prefix", "{redis}"),
+    "stranger": ("--permissions", "write", "--prefix", "{other}"),
+    "narrow": ("--permissions", "write", "--prefix", "{redis}0/"),
     "metrics": ("--permissions", "metrics"),
-    "revoked": ("--rights", "write"),
+    "revoked": ("--permissions", "write"),
 }
 
 

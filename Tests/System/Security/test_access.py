@@ -103,7 +103,7 @@ class Administration(Case):
         cluster = self.start(nodes=1, secure=True)
         admin, first = self.environment["KV_TOKEN"], (self.security / "tokens.json").read_text()
         app, later = self.kv("security", "add", "app"), self.kv("security", "add", "later")
-        self.use(self.kv("security", "add", "root", "--rights", "admin", "--timeout", "60s"))
+        self.use(self.kv("security", "add", "root", "--permissions", "admin", "--timeout", "60s"))
         self.kv("security", "remove", "admin")
         (self.folder / "saved.json.new").write_text("the user's")
         self.kv("security", "save", "saved.json")
@@ -124,7 +124,7 @@ class Administration(Case):
     def test_a_snapshot_restores_tokens_into_the_cluster_that_they_belong_to(self):
         cluster = self.start(nodes=1, secure=True)
         admin, first = self.environment["KV_TOKEN"], (self.security / "tokens.json").read_text()
-        app, root = self.kv("security", "add", "app"), self.kv("security", "add", "root", "--rights", "admin")
+        app, root = self.kv("security", "add", "app"), self.kv("security", "add", "root", "--permissions", "admin")
         self.use(root)
         self.kv("security", "remove", "admin")
         self.kv("put", "key", "value")
@@ -177,7 +177,7 @@ class Administration(Case):
         cluster = self.start(EmbeddedCluster, nodes=2, secure=True)
         active = cluster.await_active()
         other = next(name for name in cluster.nodes if name != active)
-        expected, secret = [], self.kv("security", "add", "root", "--rights", "admin", "--timeout", "60s")
+        expected, secret = [], self.kv("security", "add", "root", "--permissions", "admin", "--timeout", "60s")
         self.kv("put", "key", "value")
         self.kv("snapshot", "save", "saved.kvsnap")
         self.kv("del", "key")
@@ -225,7 +225,7 @@ class Administration(Case):
         self.assertNotIn(secret, logs + self.kv("events"))
         self.assertIn("prefix=\\u{a}<b>", self.kv("events"))
 
-        limited = self.kv("security", "add", "limited", "--rights", "write", "--prefix", "k", "--timeout", "60s")
+        limited = self.kv("security", "add", "limited", "--permissions", "write", "--prefix", "k", "--timeout", "60s")
         request(
             cluster.http[other], "POST", "/restore/floor?partition=0&counter=1", {"Authorization": f"Bearer {limited}"}
         )
@@ -237,7 +237,7 @@ class Administration(Case):
             self.kv("put", key, "value")
         self.kv("snapshot", "save", "saved.kvsnap")
         self.kv("del", "--prefix", "a")
-        self.use(self.kv("security", "add", "limited", "--rights", "write", "--prefix", "a", "--timeout", "60s"))
+        self.use(self.kv("security", "add", "limited", "--permissions", "write", "--prefix", "a", "--timeout", "60s"))
         self.kv("snapshot", "restore", "saved.kvsnap", fails="restricted to keys")
         self.assertEqual(self.kv("count", "a"), "2")
         self.until(lambda: "(outcome interrupted): mode=keep written=2 " in self.kv("events"), "the end of the restore")

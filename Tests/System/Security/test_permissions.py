@@ -40,7 +40,7 @@ class Permissions(Case):
     def test_each_port_checks_the_senders_token(self):
         cluster = self.start(EmbeddedCluster, nodes=2, secure=True)
         options = {"reader": ["read"], "writer": ["write"], "jobs": ["write", "--prefix", "jobs/"]}
-        tokens = {name: self.kv("security", "add", name, "--rights", *rest) for name, rest in options.items()}
+        tokens = {name: self.kv("security", "add", name, "--permissions", *rest) for name, rest in options.items()}
         self.await_token(tokens["jobs"], True)
         for key in ("other", "jobs/1"):
             self.kv("put", key, "value")
@@ -57,7 +57,7 @@ class Permissions(Case):
         cluster = self.start(nodes=1, secure=True)
         self.environment["KV_URL"] = self.url(cluster.http[CONTROLLER])
         self.kv("status", "--probe")
-        reader = self.kv("security", "add", "reader", "--rights", "read")
+        reader = self.kv("security", "add", "reader", "--permissions", "read")
         self.await_token(reader, True)
         self.use(reader)
         self.assertNotIn("failed", self.kv("status", "--probe", fails="use one that may write every key"))

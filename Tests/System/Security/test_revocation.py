@@ -48,7 +48,7 @@ class Revocation(Case):
     def test_a_wiped_node_while_no_controller_is_active(self):
         cluster = self.start(EmbeddedCluster, secure=True)
         admin = self.environment["KV_TOKEN"]
-        self.use(self.kv("security", "add", "root", "--rights", "admin", "--timeout", "60s"))
+        self.use(self.kv("security", "add", "root", "--permissions", "admin", "--timeout", "60s"))
         self.kv("security", "remove", "admin", "--timeout", "60s")
         for name in ("worker1", "worker2"):
             cluster.servers[name].kill()

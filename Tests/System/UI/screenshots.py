@@ -37,7 +37,7 @@ def save(page, path):
 def start_load(cluster):
     """Equal numbers of reads and writes at a fixed rate, sent to the nodes that stay up."""
     servers = [host_port(cluster.http[name]) for name in cluster.nodes if name != VICTIM]
-    options = f"--mix a --distribution uniform --rate {RATE} --records {RECORDS} --seconds {SECONDS * 10}".split()
+    options = f"--mix a --distribution uniform --rate {RATE} --records {RECORDS} --duration {SECONDS * 10}".split()
     command = [cluster.executable, "bench", "cluster", *options, *servers]
     return processes.spawn(command, env=processes.inherited(), stdout=subprocess.DEVNULL)
 

@@ -33,7 +33,7 @@ def secured(page):
     cluster = Cluster(page.cluster.executable, folder, nodes=1, settings={"security_folder": security})
     cluster.command("security", "init")
     tokens = {
-        name: cluster.command("security", "add", name, "--rights", rights, "--prefix", "jobs/").strip()
+        name: cluster.command("security", "add", name, "--permissions", rights, "--prefix", "jobs/").strip()
         for name, rights in (("reader", "read"), ("writer", "write"))
     }
     SECURITY.use(security)

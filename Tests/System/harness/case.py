@@ -47,7 +47,7 @@ class Case(unittest.TestCase):
         return (done.stdout + (done.stderr if fails else "")).strip()
 
     def rejected(self, message, source, *options):
-        self.kv("node", "--join", source, "--data", "rejected", *options, fails=message)
+        self.kv("node", "--join", source, "--data-dir", "rejected", *options, fails=message)
         self.assertFalse(os.path.exists(self.folder / "rejected"))
 
     def until(self, condition, what):

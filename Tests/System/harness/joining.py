@@ -8,7 +8,7 @@ from .processes import Server
 
 def join(cluster, name, source, *options):
     """Starts the node, which the cluster manages from then on. `source` is a URL or an invitation file."""
-    command = [cluster.executable, "node", "--data", cluster.data(name), "--name", name, "--join", source, *options]
+    command = [cluster.executable, "node", "--data-dir", cluster.data(name), "--name", name, "--join", source, *options]
     ports = {"--listen": cluster.http, "--peer-listen": cluster.peers}
     if hasattr(cluster, "control"):
         ports["--control-listen"] = cluster.control

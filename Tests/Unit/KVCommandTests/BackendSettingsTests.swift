@@ -75,7 +75,7 @@ import Testing
         for other in ["plugin", "custom", nil] {
             #expect(NodeJoin.defaultBackend(clusterBackend: other, options: []) == "lmdb")
         }
-        #expect(NodeJoin.defaultBackend(clusterBackend: "lmdb", options: ["readers"]) == "sqlite")
+        #expect(NodeJoin.defaultBackend(clusterBackend: "file", options: ["map_bytes"]) == "lmdb")
     }
 
     @Test func `the backend list shows the option declarations`() throws {

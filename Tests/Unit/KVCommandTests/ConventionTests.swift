@@ -71,12 +71,8 @@ import Testing
 
     @Test(arguments: [
         ("delete k", "del k"), ("rm k", "del k"), ("set k v", "put k v"), ("list", "ls"), ("members", "nodes"),
-        ("alarm ls", "alarm list"), ("node --data-dir d", "node --data d"), ("--version", "version"),
-        ("snapshot save f --data-dir d", "snapshot save f --folder d"),
-        ("export f --force", "export f --replace"), ("snapshot save f --force", "snapshot save f --replace"),
-        ("backend list --plugin a.so", "backend list --library a.so"),
+        ("alarm ls", "alarm list"), ("--version", "version"),
         ("bench cluster h:1 --value-bytes 4KiB", "bench cluster h:1 --value-bytes 4096"),
-        ("security add n --permissions write", "security add n --rights write"),
     ])
     func `aliases are equivalent`(alias: String, original: String) throws {
         #expect(try String(describing: parse(alias)) == String(describing: parse(original)))

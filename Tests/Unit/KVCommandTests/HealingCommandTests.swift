@@ -14,14 +14,6 @@ import Testing
         #expect(throws: (any Error).self) { try KV.parseAsRoot(["remove"]) }
     }
 
-    @Test(arguments: [(404, "restore", false), (403, "save", false), (403, "restore", true), (503, "save", true)])
-    func `a failed report is a warning unless the server is too old`(status: Int, action: String, warns: Bool) {
-        var failure = CommandFailure(.error, "no")
-        failure.httpStatus = status
-        let expected = "warning: cannot record this \(action) in the audit trail: no"
-        #expect(SnapshotReport.warning(for: failure, action: action) == (warns ? expected : nil))
-    }
-
     @Test func `a repair or rebalance is summarized in one line`() {
         let work = PartitionsDocument.Work(
             kind: "repair", node: "worker1", partitions: 48, partitionsLeft: 12, keys: 3_600, bytes: 360_000,

@@ -72,13 +72,4 @@ import Testing
         #expect(RestoreMarker(encoded: marker.encoded) == marker)
         #expect(throws: MalformedBytes.self) { try Root(encoded: marker.encoded) }
     }
-
-    @Test(arguments: [8, 9]) func aRestoreDetectsWhichRecordsNeedLevel9(level: Int) {
-        let partition = FakePartition()
-        partition.clusterLevel = level
-        partition.addListener().run("XADD stream 1-1 a b", "RPUSH list a", "SET string a", "SWAPDB 1 2")
-        let newer = partition.records.filter { StoredLinks.needsLevel9($0.value.value!) }.map(\.key)
-        #expect(newer == (level == 9 ? [FakePartition.key("stream")] : []))
-        #expect(StoredLinks.needsLevel9(WriteSetMarker(id: 1, root: nil).encoded))
-    }
 }

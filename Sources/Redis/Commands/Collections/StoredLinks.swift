@@ -27,19 +27,6 @@ package enum StoredLinks {
             layout.spacePrefix)
     }
 
-    /// Whether reading the value requires cluster level 9. That is the case for a root record with a `WriteSetMarker`,
-    /// and for a stream with extended metadata.
-    package static func needsLevel9(_ value: Bytes) -> Bool {
-        guard value.starts(with: Envelope.header(kind: ValueType.stream.rawValue)) else {
-            return WriteSetMarker(encoded: value) != nil
-        }
-        guard let head = try? Entry(stored: RecordSet.Value(value)) else { return false }
-        var reader: ByteReader = ByteReader(head.payload)
-        guard (try? reader.count()) != nil, let metadata = try? reader.lengthPrefixed() else { return false }
-        // Before level 9, a stream's metadata is only the ID of its last entry, which has 16 bytes.
-        return metadata.count > 16
-    }
-
     /// Returns a head's contribution to its tree's link checksum, or `nil` if the head is invalid. The record that
     /// contains a link adds the link's hash, and the page that it points to subtracts the same hash. The contributions
     /// of the head and all pages therefore add up to 0 if every page matches the link in its parent.

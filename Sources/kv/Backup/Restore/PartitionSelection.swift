@@ -9,12 +9,8 @@ struct PartitionSelection {
     /// Parses the argument of `--partitions`.
     /// - Parameters:
     ///   - text: numbers and ranges, as in `0-3,7`.
-    ///   - partitionCount: the number of partitions in the target; `nil` if the target's release does not report that
-    ///     number.
-    init(_ text: String, partitionCount: Int?) throws(CommandFailure) {
-        guard let partitionCount else {
-            throw CommandFailure(.error, "--partitions needs cluster level 8; run `kv upgrade finish` first")
-        }
+    ///   - partitionCount: the number of partitions in the target.
+    init(_ text: String, partitionCount: Int) throws(CommandFailure) {
         guard let ranges = Wording.parseRanges(in: text[...]), ranges.allSatisfy({ $0.upperBound < partitionCount })
         else {
             throw CommandFailure(

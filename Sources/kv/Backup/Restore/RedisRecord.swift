@@ -62,12 +62,9 @@ struct RedisRecord {
     /// marker.
     static func restoreID(inRoot value: [UInt8]) -> UInt64? { RestoreMarker(encoded: value)?.restoreID }
     static func hasWriteSet(root value: [UInt8]) -> Bool { WriteSetMarker(encoded: value) != nil }
-    /// Whether restoring the value requires the cluster level `RestoreTarget.fullRestoreLevel`.
-    static func needsFullRestoreLevel(_ value: [UInt8]) -> Bool { StoredLinks.needsLevel9(value) }
     #else
     static func marker(restoreID: UInt64, runID: UInt64) -> [UInt8] { [] }
     static func restoreID(inRoot value: [UInt8]) -> UInt64? { nil }
     static func hasWriteSet(root value: [UInt8]) -> Bool { false }
-    static func needsFullRestoreLevel(_ value: [UInt8]) -> Bool { false }
     #endif
 }

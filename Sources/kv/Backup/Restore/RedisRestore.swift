@@ -69,12 +69,6 @@ final class RedisRestore {
         for (name, root) in zip(names, roots) {
             if let record = root.flatMap(RedisRecord.init) { add(targetRecord: record) }
             guard let database = databases[name] else { continue }
-            if database.needsFullRestoreLevel, !target.hasFullRestoreLevel {
-                throw Self.restoreError(
-                    name,
-                    "it has a stream or a large command that needs cluster level \(RestoreTarget.fullRestoreLevel)",
-                    "Upgrade all nodes and run `kv upgrade finish`, or copy its keys with `kv import redis://`")
-            }
             guard isFullyInScope(name) else {
                 guard database.hasDependentRecords else { continue }
                 throw Self.restoreError(
@@ -82,13 +76,7 @@ final class RedisRestore {
                     "Save and restore the whole prefix '\(name)'")
             }
             guard database.isCertainlyRedis else { continue }
-            if mode != .replace {
-                if let conflict = try await conflictError(in: name, root: root) { throw conflict }
-            } else if !target.hasFullRestoreLevel {
-                throw Self.restoreError(
-                    name, "replacing it needs cluster level \(RestoreTarget.fullRestoreLevel)",
-                    "Upgrade all nodes and run `kv upgrade finish`")
-            }
+            if mode != .replace, let conflict = try await conflictError(in: name, root: root) { throw conflict }
             if let size = database.largestStructureRecord,
                 let reason = try await target.rejectionReason(forValueSize: size)
             {
@@ -102,7 +90,7 @@ final class RedisRestore {
 
     func pauseAll() async throws {
         // A binary that was built without the Redis package trait has no marker.
-        guard target.hasFullRestoreLevel, !pause.marker.isEmpty else { return }
+        guard !pause.marker.isEmpty else { return }
         let names: [String] = databases.filter { isFullyInScope($0) && ($1.isCertainlyRedis || mode == .replace) }.keys
             .sorted()
         // Without `--replace`, require free space first. The pause marker can be written even to a full disk, but such
@@ -175,7 +163,7 @@ final class RedisRestore {
         guard hasConflict else { return nil }
         return Self.restoreError(
             name, "it has changed since the snapshot, and mixing the two states would hide keys or corrupt collections",
-            target.hasFullRestoreLevel ? remedy : "Stop its clients and run `kv del --prefix '\(name)'` first")
+            remedy)
     }
 
     private static func fetchRoot(_ database: String, _ target: RestoreTarget) async throws -> ImportEntry? {

@@ -192,11 +192,6 @@ final class Restore {
         var problems: [String] = try await redis?.resumeAll(except: counts.corruptDatabases) ?? []
         Output.note(counts.summary(mode))
         if survey.expectsNewerWrites(mode) { for note in counts.acceptNewerWrites() { Output.note(note) } }
-        if counts.shortenedTTLs > 0 {
-            Output.note(
-                "warning: shortened the TTL of \(counted(counts.shortenedTTLs, "key")) to 100 years; longer ones need "
-                    + "cluster level \(RestoreTarget.fullRestoreLevel)")
-        }
         // If a restore of lost partitions has skipped a Redis database, report the restore as interrupted instead of
         // failed, so that `kv status` keeps reminding the operator to restore the partitions.
         let failureOutcome: AuditRecord.Outcome =

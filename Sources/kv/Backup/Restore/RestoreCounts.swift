@@ -23,8 +23,6 @@ struct RestoreCounts {
     /// The number of keys that `--replace` has deleted from the target.
     var deleted: Int = 0
     var rejected: Int = 0
-    /// The number of keys whose TTL was shortened to the limit of an older cluster.
-    var shortenedTTLs: Int = 0
     /// The existing keys that were left unchanged although their value or TTL differs from the snapshot.
     var differingKeys = KeySample()
     /// The keys that did not match the snapshot when they were read back.

@@ -12,8 +12,6 @@ struct RestoreFloor {
     private static let concurrency = 16
 
     private let target: RestoreTarget
-    /// The cluster's backup capabilities; `nil` if it does not support version floors.
-    private let backupSupport: BackupSupport?
     private let originalClusterCounter: UInt64
     /// Query parameters that record in the audit trail which keys the restore covers.
     private let auditQuery: String
@@ -38,14 +36,11 @@ struct RestoreFloor {
         self.auditQuery = auditQuery.compactMap { name, value in value.map { "&\(name)=\($0.percentEncoded)" } }
             .joined()
         self.target = target
-        backupSupport = target.backupSupport
         self.originalClusterCounter = originalClusterCounter
-        guard backupSupport?.mayRaiseVersions != true else { return }
+        guard !target.backupSupport.mayRaiseVersions else { return }
         let message =
             "cannot raise versions above those of the original cluster, so old ETags and fencing tokens are unsafe; "
-            + (backupSupport == nil
-                ? "upgrade this cluster and run `kv upgrade finish` before restoring"
-                : "restore with a token that has write permission for all keys")
+            + "restore with a token that has write permission for all keys"
         if isRequired { throw CommandFailure(.error, message) }
         Output.note("warning: \(message)")
     }
@@ -71,7 +66,7 @@ struct RestoreFloor {
     /// Raises the versions of every partition, because keys that are not in the snapshot, such as released locks, also
     /// had versions.
     private mutating func raiseAllPartitions(above highest: UInt64) async throws {
-        guard let backupSupport else { return }
+        let backupSupport: BackupSupport = target.backupSupport
         guard backupSupport.mayRaiseVersions else { return await recordStart() }
         let (counter, partitions): (UInt64, Int) = (max(highest, originalClusterCounter), backupSupport.partitions)
         guard let newFloor = VersionFloor.firstCounterAbove(counter, now: startedAt) else {
@@ -97,18 +92,7 @@ struct RestoreFloor {
     private mutating func recordStart() async {
         guard !isStartRecorded else { return }
         isStartRecorded = true
-        _ = try? await Self.post("/restore/floor?partition=0&counter=1", target.client, auditQuery: auditQuery)
-    }
-
-    /// Sends the request, and repeats it without the query parameters in `auditQuery` if it is rejected. Releases
-    /// before 0.5.0 reject these parameters, and record the repeated request as a restore of all keys.
-    private static func post(_ path: String, _ client: CommandClient, auditQuery: String) async throws(CommandFailure)
-        -> ServerResponse
-    {
-        do { return try await client.request(.post, path + auditQuery) } catch {
-            guard error.httpStatus == 400, !auditQuery.isEmpty else { throw error }
-            return try await client.request(.post, path)
-        }
+        _ = try? await target.client.request(.post, "/restore/floor?partition=0&counter=1" + auditQuery)
     }
 
     /// Raises one partition's versions, and concurrently probes for a full disk. Without the probe, a full disk would
@@ -146,8 +130,8 @@ struct RestoreFloor {
                 Output.note(
                     "waiting for partition \(partition), because a restore raises the versions of all partitions")
             }
-            let response: ServerResponse = try await post(
-                "/restore/floor?partition=\(partition)&counter=\(counter)", client, auditQuery: auditQuery)
+            let response: ServerResponse = try await client.request(
+                .post, "/restore/floor?partition=\(partition)&counter=\(counter)" + auditQuery)
             // A success status from a proxy or login page must not be mistaken for a confirmation.
             _ = try client.decode(Confirmation.self, from: response)
         }

@@ -29,15 +29,12 @@ struct RestoreTarget: Sendable {
         }
     }
 
-    /// The first cluster level whose nodes accept absolute expiry times and pause a Redis database during a restore.
-    static let fullRestoreLevel: Int = 9
     private static let concurrency: Int = 32
 
     let client: CommandClient
     let store: StoreClient
     let clusterName: String
-    /// The cluster's backup capabilities; `nil` below cluster level 8.
-    let backupSupport: BackupSupport?
+    let backupSupport: BackupSupport
     let temporaryDirectory: String
     let options: TargetOptions
 
@@ -52,14 +49,11 @@ struct RestoreTarget: Sendable {
         store = try await client.makeStoreClient()
     }
 
-    var hasFullRestoreLevel: Bool { backupSupport?.level ?? 0 >= Self.fullRestoreLevel }
-
     /// Visits the keys with a prefix. Uses the binary backup pages, because JSON can make a value six times as long.
     func scan(_ prefix: [UInt8], _ visit: (StoredEntry) -> Void) async throws {
         let text = String(decoding: prefix, as: UTF8.self)
         let retry = Retry(for: .seconds(60))
         do {
-            guard let backupSupport else { return try await scanByListing(text, retry, visit) }
             let download = PartitionDownload(
                 client: client, target: options, prefix: text.isEmpty ? nil : text,
                 temporaryDirectory: temporaryDirectory, retry: retry, reportsRestarts: false)
@@ -78,20 +72,6 @@ struct RestoreTarget: Sendable {
                 "cannot read the cluster to compare it with the snapshot: \(failure.message). Fix that, and run the same "
                     + "command again")
         }
-    }
-
-    private func scanByListing(_ prefix: String, _ retry: Retry, _ visit: (StoredEntry) -> Void) async throws {
-        var cursor: String?
-        repeat {
-            let path: String = options.pathWithQuery(
-                "/keys",
-                [("prefix", prefix), ("limit", String(List.keysPerPage)), ("cursor", cursor), ("values", "true")])
-            let page: KeysDocument = try await SaveSnapshot.fetchCompletePage(retry) {
-                try await client.fetchDocument(path, as: KeysDocument.self)
-            }
-            for document in page.keys { visit(try Self.storedEntry(document)) }
-            cursor = page.nextCursor
-        } while cursor != nil
     }
 
     /// Repeats a conditional operation on a key after temporary failures.
@@ -146,9 +126,8 @@ struct RestoreTarget: Sendable {
     /// reason.
     func diskFullError(in partition: Int) async -> CommandFailure? {
         let keys = (0..<1_000_000).lazy.map { Key(unchecked: Array("\($0)".utf8)) }
-        guard let count = backupSupport?.partitions,
-            let key = keys.first(where: { $0.partition(of: count).rawValue == partition })
-        else { return nil }
+        let count: Int = backupSupport.partitions
+        guard let key = keys.first(where: { $0.partition(of: count).rawValue == partition }) else { return nil }
         do throws(StoreError) {
             try await probeWrite(key.description)
             return nil
@@ -210,13 +189,5 @@ struct RestoreTarget: Sendable {
         }
         for (index, response) in responses.sorted(by: { $0.0 < $1.0 }) { done(items[index], response) }
         if let failure { throw failure }
-    }
-
-    private static func storedEntry(_ document: EntryDocument) throws -> StoredEntry {
-        guard let version = KVProtocols.Version(document.version), let value = document.bytes else {
-            throw CommandFailure(.error, "cannot parse a listing; check that the server version is compatible")
-        }
-        let entry = ImportEntry(key: try Key(document.key), value: value, expiresAt: document.expiresAt ?? 0)
-        return StoredEntry(entry: entry, version: version)
     }
 }

@@ -14,15 +14,12 @@ final class RestoreWriter {
     init(_ target: RestoreTarget, _ survey: SnapshotSurvey, mode: RestoreMode) {
         self.survey = survey
         self.mode = mode
-        writer = ImportWriter(
-            store: target.store, overwrites: mode != .keep, isDryRun: false, purpose: .restoring,
-            sendsAbsoluteExpiry: target.hasFullRestoreLevel)
+        writer = ImportWriter(store: target.store, overwrites: mode != .keep, isDryRun: false, purpose: .restoring)
     }
 
     func endProgress() { bar.erase() }
 
-    /// Writes a batch of snapshot records with one request per key, because transactions have lower limits, and older
-    /// clusters do not support them.
+    /// Writes a batch of snapshot records with one request per key, because transactions have lower limits.
     /// - Parameter redis: `nil` while records are written as they arrive from a pipe. That phase of the restore ends at
     ///   the first Redis record.
     func write(_ frame: [SnapshotRecord], redis: RedisRestore?) async throws {
@@ -50,7 +47,7 @@ final class RestoreWriter {
         try await RestoreTarget.forEachConcurrently(entries) { [writer] in
             try await writer.write([$0])
         } done: {
-            recordOutcome($0, $1, now: now)
+            recordOutcome($0, $1)
         }
         try await write(deduplicationRecords: deduplicationEntries)
         bar.show("restoring", UInt64(counts.processedCount), of: redis == nil ? 0 : survey.recordCount)
@@ -60,8 +57,7 @@ final class RestoreWriter {
     /// record is never replaced, because reverting it could make the leader apply a resent batch twice.
     private func write(deduplicationRecords entries: [ImportEntry]) async throws {
         let nonOverwritingWriter = ImportWriter(
-            store: writer.store, overwrites: false, isDryRun: false, purpose: .restoring,
-            sendsAbsoluteExpiry: writer.sendsAbsoluteExpiry)
+            store: writer.store, overwrites: false, isDryRun: false, purpose: .restoring)
         for outcome in try await RestoreTarget.mapConcurrently(entries, { try await nonOverwritingWriter.write([$0]) })
         {
             counts.written += outcome.writtenCount
@@ -77,15 +73,10 @@ final class RestoreWriter {
         counts.rejected += 1
     }
 
-    private func recordOutcome(_ entry: ImportEntry, _ outcome: ImportOutcome, now: UInt64) {
+    private func recordOutcome(_ entry: ImportEntry, _ outcome: ImportOutcome) {
         counts.written += outcome.writtenCount
         counts.alreadyPresent += outcome.alreadyPresentCount
         counts.deletedOrExpired += outcome.expiredCount
-        if outcome.writtenCount > 0, !writer.sendsAbsoluteExpiry,
-            entry.expiresAt > now + ImportWriter.maximumTTLMilliseconds
-        {
-            counts.shortenedTTLs += 1
-        }
         if outcome.expiredCount > 0 { survey.index.remove(entry.key) }
         guard !outcome.conflictingKeys.isEmpty || !outcome.failures.isEmpty else { return }
         if let failure = outcome.failures.first {

@@ -23,12 +23,8 @@ struct SnapshotIndex {
     /// A key that expires within this time may already be gone, because the cluster's clock can be ahead.
     private static let clockToleranceMilliseconds: UInt64 = 60_000
 
-    /// Whether to compare expiry times, instead of only whether a key expires at all.
-    private let isExpiryExact: Bool
     private var itemsByKeyHash: [Int: Item] = [:]
     private var currentScan: UInt32 = 0
-
-    init(isExpiryExact: Bool) { self.isExpiryExact = isExpiryExact }
 
     mutating func add(_ entry: ImportEntry, isStructure: Bool) {
         itemsByKeyHash[entry.key.bytes.hashValue] = Item(
@@ -47,8 +43,7 @@ struct SnapshotIndex {
         itemsByKeyHash.values[index].lastSeenInScan = currentScan
         let item: Item = itemsByKeyHash.values[index]
         if item.isIgnored { return .ignored }
-        let hasSameExpiry: Bool = ImportWriter.expiryMatches(
-            item.expiresAt, stored: stored.expiresAt, isExact: isExpiryExact)
+        let hasSameExpiry: Bool = ImportWriter.expiryMatches(item.expiresAt, stored.expiresAt)
         return hasSameExpiry && item.valueHash == Self.hash(stored.value) ? .same : .different
     }
 

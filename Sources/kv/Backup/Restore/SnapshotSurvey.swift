@@ -15,8 +15,6 @@ final class SnapshotSurvey {
         var root: ImportEntry?
         var isCertainlyRedis = false
         var hasDependentRecords = false
-        /// Whether the database has a record that needs the cluster level `RestoreTarget.fullRestoreLevel`.
-        var needsFullRestoreLevel: Bool = false
         /// The database's largest record with the role `RedisRecord.Role.structure`.
         var largestStructureRecord: ValueSize?
 
@@ -33,7 +31,7 @@ final class SnapshotSurvey {
     let partitions: PartitionSelection?
     /// The partitions that the controller is to consider restored afterwards; `nil` for all.
     var auditedPartitions: Set<Int>?
-    var index: SnapshotIndex
+    var index = SnapshotIndex()
     /// The Redis databases, by their prefixes.
     private(set) var databases: [String: Database] = [:]
     /// The databases that were being restored when the snapshot was saved. They are left unchanged in the target.
@@ -44,12 +42,11 @@ final class SnapshotSurvey {
     private(set) var recordCount: UInt64 = 0
     private var commonPrefixBytes: [UInt8]?
 
-    init(keyPrefix: [UInt8], isOneKey: Bool, partitions: PartitionSelection?, isExpiryExact: Bool) {
+    init(keyPrefix: [UInt8], isOneKey: Bool, partitions: PartitionSelection?) {
         self.isOneKey = isOneKey
         auditedPartitions = partitions?.selectedPartitions
         self.keyPrefix = keyPrefix
         self.partitions = partitions
-        index = SnapshotIndex(isExpiryExact: isExpiryExact)
     }
 
     /// The partitions and prefix that the restore covers, as parameters for the audit trail.
@@ -125,9 +122,6 @@ final class SnapshotSurvey {
         if let record {
             var database: Database = databases[record.database] ?? Database()
             database.add(record)
-            if record.isCertainlyRedis, RedisRecord.needsFullRestoreLevel(entry.value) {
-                database.needsFullRestoreLevel = true
-            }
             if record.role == .root { database.root = entry }
             if record.role == .structure, size.length > database.largestStructureRecord?.length ?? -1 {
                 database.largestStructureRecord = size

@@ -45,11 +45,7 @@ struct RedisRecordExport {
     }
 
     private func exportFromScan(_ name: RedisRecordName, to add: (ImportEntry) throws -> Void) async throws {
-        guard let support = try await BackupSupport.fetch(from: reader.client) else {
-            throw CommandFailure(
-                .error,
-                "cannot export the Redis database \(name.database) as of one moment; run `kv upgrade finish` first")
-        }
+        let support: BackupSupport = try await BackupSupport.fetch(from: reader.client)
         let download: PartitionDownload = PartitionDownload(
             client: reader.client, target: reader.target, prefix: name.database,
             temporaryDirectory: temporaryDirectory, retry: Retry(for: .seconds(30)))
