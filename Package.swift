@@ -65,13 +65,13 @@ let network: [Target] = [
 ]
 
 let node: [Target] = [
-    module("KVStorage", in: "Node/Storage", ["KVProtocols", "KVSystem"]),
+    module("KVStorage", in: "Node/Storage", ["KVProtocols", "KVSystem", .deque]),
     module("KVOperations", in: "Node/Operations", ["KVProtocols"]),
-    module("KVReplication", in: "Node/Replication", ["KVProtocols", "KVOperations"]),
+    module("KVReplication", in: "Node/Replication", ["KVProtocols", "KVOperations", .deque]),
     module("KVPeers", in: "Node/Peers", ["KVProtocols", "KVReplication"]),
     module(
         "KVNode", in: "Node/Core",
-        ["KVProtocols", "KVSystem", "KVReplication", "KVStorage", "KVPeers", .logging, .nioCore, .system]),
+        ["KVProtocols", "KVSystem", "KVReplication", "KVStorage", "KVPeers", .deque, .logging, .nioCore, .system]),
     module(
         "KVTransport", in: "Node/Transport",
         ["KVProtocols", "KVSystem", "KVReplication", "KVPeers", "KVSecurity", .logging, .nioCore, .nioPosix, .system]),
@@ -89,12 +89,12 @@ let node: [Target] = [
 let redis: [Target] = [
     module("KVRedisCommands", in: "Redis/Commands", ["KVProtocols"]),
     module("KVRedisLua", in: "Redis/Lua", ["KVProtocols", "KVRedisCommands", .ifRedis("CLua")]),
-    module("KVRedisExecutor", in: "Redis/Executor", ["KVProtocols", "KVOperations", "KVRedisCommands"]),
+    module("KVRedisExecutor", in: "Redis/Executor", ["KVProtocols", "KVOperations", "KVRedisCommands", .deque]),
     module(
         "KVRedisServer", in: "Redis/Server",
         [
             "KVProtocols", "KVSystem", "KVOperations", "KVNode", "KVSecurity", "KVLimits", "KVRedisCommands",
-            "KVRedisExecutor", .lifecycle, .logging, .nioCore, .nioPosix, .nioSSL,
+            "KVRedisExecutor", .deque, .lifecycle, .logging, .nioCore, .nioPosix, .nioSSL,
         ]),
     // Linked statically, so that packages and images need no further shared libraries. See strings.c for --wrap.
     .target(

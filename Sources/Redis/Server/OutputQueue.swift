@@ -1,3 +1,4 @@
+import DequeModule
 package import KVRedisCommands
 
 /// A queue of encoded replies, in the order in which they are sent. Small replies are concatenated, but a large reply
@@ -6,7 +7,7 @@ package struct OutputQueue {
     /// The maximum size of one write to the socket, so that a slow reader's progress is visible.
     package static let maximumPieceBytes: Int = 256 << 10
 
-    private var chunks: ArraySlice<Bytes> = []
+    private var chunks: Deque<Bytes> = []
     /// The number of bytes already taken from the first chunk.
     private var offset: Int = 0
     /// The output that follows `chunks`. Most connections never need more than this buffer.
@@ -43,11 +44,9 @@ package struct OutputQueue {
             }
             chunks.append(exchange(&tail, with: []))
         }
-        let piece = chunks[chunks.startIndex][offset...].prefix(Self.maximumPieceBytes)
+        let piece = chunks[0][offset...].prefix(Self.maximumPieceBytes)
         (offset, byteCount) = (offset + piece.count, byteCount - piece.count)
-        if offset == chunks[chunks.startIndex].count {
-            // Free the chunk explicitly, because an `ArraySlice` keeps removed elements alive.
-            chunks[chunks.startIndex] = []
+        if offset == chunks[0].count {
             chunks.removeFirst()
             offset = 0
         }

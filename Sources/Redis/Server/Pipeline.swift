@@ -1,3 +1,4 @@
+import DequeModule
 import KVProtocols
 import KVRedisCommands
 import KVRedisExecutor
@@ -25,7 +26,7 @@ final class Pipeline {
     private let listener: Listener
     private let session: Session
     private var onProgress: (() -> Void)?
-    private var actions: ArraySlice<Action> = []
+    private var actions: Deque<Action> = []
     private var actionBytes = 0
     private var output = OutputQueue()
     private var submissionHandle: DatabaseClient.Handle?
@@ -239,10 +240,7 @@ final class Pipeline {
     private func finishFirstAction(with reply: Bytes) {
         guard !isAbandoned else { return }
         output.append(reply)
-        actionBytes -= Self.bytes(of: actions[actions.startIndex])
-        // Free the action explicitly, because an `ArraySlice` keeps removed elements alive.
-        actions[actions.startIndex] = .reply([])
-        actions.removeFirst()
+        actionBytes -= Self.bytes(of: actions.removeFirst())
         barrierActionCount = max(barrierActionCount - 1, 0)
     }
 

@@ -1,3 +1,4 @@
+import DequeModule
 import KVRedisCommands
 import KVRedisExecutor
 
@@ -29,12 +30,15 @@ struct SlowLog {
     /// The minimum duration to log, in microseconds. A negative value turns the log off.
     var thresholdMicroseconds: Int64 = 10_000
     var maximumLength: Int = 128 {
-        didSet { (entries, readOnlyEntries) = (entries.suffix(maximumLength), readOnlyEntries.suffix(maximumLength)) }
+        didSet {
+            entries = Deque(entries.suffix(maximumLength))
+            readOnlyEntries = Deque(readOnlyEntries.suffix(maximumLength))
+        }
     }
-    private var entries: ArraySlice<Entry> = []
+    private var entries: Deque<Entry> = []
     /// The entries of clients with read-only tokens. They are kept separately, so that they cannot displace the entries
     /// of other clients.
-    private var readOnlyEntries: ArraySlice<Entry> = []
+    private var readOnlyEntries: Deque<Entry> = []
     private var nextID: Int = 0
 
     func isSlow(microseconds: UInt64) -> Bool {
@@ -86,7 +90,7 @@ struct SlowLog {
         }
     }
 
-    private static func append(_ entry: Entry, to log: inout ArraySlice<Entry>, limit: Int) {
+    private static func append(_ entry: Entry, to log: inout Deque<Entry>, limit: Int) {
         log.append(entry)
         if log.count > limit { log.removeFirst() }
     }

@@ -1,6 +1,8 @@
+import DequeModule
+
 /// A FIFO queue of IDs that holds each ID at most once.
 struct UniqueQueue {
-    private var order: ArraySlice<Int> = []
+    private var order: Deque<Int> = []
     private var members: Set<Int> = []
 
     var isEmpty: Bool { order.isEmpty }
@@ -12,8 +14,6 @@ struct UniqueQueue {
     mutating func popFirst() -> Int? {
         guard let id = order.popFirst() else { return nil }
         members.remove(id)
-        // Compact the slice, because it retains the storage of its removed elements.
-        if order.startIndex > max(order.count, 1_024) { order = ArraySlice(Array(order)) }
         return id
     }
 }

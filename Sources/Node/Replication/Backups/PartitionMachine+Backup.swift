@@ -1,3 +1,4 @@
+import DequeModule
 public import KVProtocols
 
 /// The leader's part in saving and restoring snapshots.

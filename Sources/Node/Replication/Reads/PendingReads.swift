@@ -1,3 +1,4 @@
+import DequeModule
 import KVProtocols
 
 /// Read results that have been evaluated, but cannot be returned yet because they reveal uncommitted proposals.
@@ -16,7 +17,7 @@ struct PendingReads: Sendable {
     /// until its keys have no writes in flight.
     private static let maximumBytes = 16 << 20
 
-    private(set) var reads: ArraySlice<Read> = []
+    private(set) var reads: Deque<Read> = []
     private var bytes = 0
 
     /// Adds a read. Returns `false`, without adding it, if the size limit has been reached.
@@ -31,8 +32,6 @@ struct PendingReads: Sendable {
     mutating func take(before sequence: UInt64) -> Read? {
         guard let read = reads.first, read.lastAwaitedSequence < sequence else { return nil }
         reads.removeFirst()
-        // Copy the remaining reads from time to time, because a slice keeps removed elements alive.
-        if reads.count <= reads.startIndex { reads = ArraySlice(Array(reads)) }
         bytes -= Self.bytes(of: read.outcome)
         return read
     }

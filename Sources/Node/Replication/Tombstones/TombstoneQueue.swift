@@ -1,3 +1,4 @@
+import DequeModule
 import KVProtocols
 
 /// The tombstones that a leader intends to purge, in the order in which they are due to be checked.
@@ -16,7 +17,7 @@ struct TombstoneQueue: Sendable {
 
     private var candidates: [Key: Candidate] = [:]
     /// The keys of `candidates` in the order in which they are due, without duplicates.
-    private var order: ArraySlice<(key: Key, dueAt: UInt64)> = []
+    private var order: Deque<(key: Key, dueAt: UInt64)> = []
 
     /// Whether the queue has enough free space for the tombstones that a `TombstoneSearch` finds.
     var hasSpaceForSearch: Bool { candidates.count <= Self.maximumCount / 2 }
@@ -40,7 +41,7 @@ struct TombstoneQueue: Sendable {
 
     /// Whether at least `count` candidates are due. O(1).
     func hasDueCandidates(_ count: Int, now: UInt64) -> Bool {
-        order.count >= count && order[order.startIndex + count - 1].dueAt <= now
+        order.count >= count && order[count - 1].dueAt <= now
     }
 
     /// Removes and returns up to `limit` candidates that are due, in ascending order of key.

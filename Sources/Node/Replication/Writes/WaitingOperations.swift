@@ -1,3 +1,4 @@
+import DequeModule
 import KVProtocols
 
 /// A client's operation that waits at the leader for one of three events: the leader learns the chosen record of the

@@ -1,3 +1,4 @@
+import DequeModule
 import KVProtocols
 
 /// Holds each prefetched read from the time that it is requested until shortly after it completes.
@@ -16,7 +17,7 @@ struct PrefetchCache {
     /// The completed reads, oldest first, each with the size of its response and the time at which it expires. The
     /// responses of the first `evictedCount` entries have been dropped to free memory. Those entries stay listed so
     /// that callers read the backend directly, instead of endlessly prefetching data that does not fit into the cache.
-    private var completed: ArraySlice<(fetch: Fetch, bytes: Int, until: UInt64)> = []
+    private var completed: Deque<(fetch: Fetch, bytes: Int, until: UInt64)> = []
     private var evictedCount = 0
     private(set) var bytes = 0
     /// The number of reads that were added and have not expired, including unfinished and invalidated reads.
@@ -74,7 +75,7 @@ struct PrefetchCache {
     mutating func removeAll() { self = PrefetchCache(partitions: pages.count) }
 
     private mutating func evictOldest() {
-        let oldest = completed[completed.startIndex + evictedCount]
+        let oldest = completed[evictedCount]
         oldest.fetch.response = nil
         bytes -= oldest.bytes
         evictedCount += 1

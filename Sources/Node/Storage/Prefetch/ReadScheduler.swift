@@ -1,3 +1,5 @@
+import DequeModule
+
 /// The kind of work that waits for a backend read. Each kind (lane) has its own queue, so that none can starve the
 /// others.
 package enum ReadLane: Int, CaseIterable, Sendable {
@@ -37,7 +39,7 @@ struct ReadScheduler {
     /// have timed out.
     static let maxQueueDelay: UInt64 = 2_000
 
-    private var queues = ReadLane.allCases.map { _ in ArraySlice<(fetch: Fetch, since: UInt64)>() }
+    private var queues = ReadLane.allCases.map { _ in Deque<(fetch: Fetch, since: UInt64)>() }
     private var running: [UInt64: (fetch: Fetch, lane: ReadLane, since: UInt64)] = [:]
     private var runningCounts = ReadLane.allCases.map { _ in 0 }
     private var lastID: UInt64 = 0

@@ -1,3 +1,4 @@
+import DequeModule
 import KVOperations
 import KVProtocols
 import KVRedisCommands
@@ -16,7 +17,7 @@ final class Notifier {
     private let expirationsHeldUntil: UInt64
     private var expirations: [Expiration] = []
     private var expirationBytes: Int = 0
-    private var backlog: ArraySlice<Publication> = []
+    private var backlog: Deque<Publication> = []
     private var backlogBytes: Int = 0
     private var hasGap = false
     /// Whether expirations were missed. This is a gap only if `expired` events are enabled.
@@ -123,7 +124,7 @@ final class Notifier {
             if next.isEvent { remainingBytes -= next.memoryBytes }
             messages += next.messages
         }
-        // Release the storage, because an empty `ArraySlice` still retains the removed elements.
+        // Release the storage, which a burst of events can make large.
         if backlog.isEmpty { backlog = [] }
         listeners.publish(messages)
     }
