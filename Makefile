@@ -29,11 +29,6 @@ debug = OPTIMIZE_CODECS=1 WITH_TEST_PLUGINS=1 $(call build_debug,.build) $(WHOLE
 
 SEEDS ?= 0...4999
 JOBS ?= 2
-ROUNDS ?= 60
-INJECTIONS ?= 200
-
-# The release to upgrade from. Its binary is built once and kept.
-RELEASED_KV := .build/releases/$(shell sed -n 's/^RELEASE = "\(.*\)"/\1/p' Tests/System/harness/program.py)/kv
 
 # The plugins. A compiler comes with Swift where the system has none.
 ifeq ($(origin CC),default)
@@ -131,7 +126,7 @@ test-all: all-test-dependencies plugins examples release-tools cost-program clus
 	KV_EXECUTABLE=.build/release/kv Tests/run all
 
 .PHONY: test-long
-test-long: test-dependencies ## Run the long jobs, which take hours [ONLY='mutants upgrade'] [SEED=1]
+test-long: test-dependencies ## Run the long jobs of Tests/Runner/catalog.py, which take hours [ONLY='mutants upgrade'] [SEED=1]
 	Tests/run --list $(or $(ONLY),long)
 	$(MAKE) debug-build release-tools
 	KV_EXECUTABLE=.build/release/kv Tests/run $(or $(ONLY),long) $(if $(SEED),--seed $(SEED))
@@ -177,10 +172,6 @@ cluster-simulator: dependencies
 .PHONY: ui-test
 ui-test: browser-dependencies $(if $(KV_EXECUTABLE),,debug-build) ## Test the web console in Chromium
 	KV_EXECUTABLE='$(or $(KV_EXECUTABLE),.build/debug/kv)' Tests/run console
-
-.PHONY: proof
-proof: fault-dependencies ## Run simulation and fault injection with new seeds, in ten parts [PART=0]
-	Tests/System/Proof/run $(PART)
 
 .PHONY: check
 check: lint ## Lint, then run `make test` and fail on compiler warnings
@@ -233,72 +224,11 @@ sim: release-simulator ## Run the deterministic simulator [SEEDS=0...4999] [JOBS
 sim-cluster: cluster-simulator ## Simulate whole clusters [SEEDS=0...4999] [PROFILE=swarm] [TRACE=1] [KEEP_GOING=1]
 	.build/release/kv-cluster-sim run '$(SEEDS)' $(if $(PROFILE),--profile $(PROFILE)) $(if $(TRACE),--trace) $(if $(KEEP_GOING),--keep-going)
 
-.PHONY: model
-model: ## Check the executable model of the replication protocol
-	Tests/Simulation/Model/run
-
-.PHONY: mutants
-mutants: ## Run mutation tests: insert known bugs and check that tests catch them
-	Tests/Simulation/Mutants/run --self-test
-	Tests/Simulation/Mutants/run
-
-.PHONY: nemesis
-nemesis: fault-dependencies ## Inject faults into real clusters; network partitions need root [SEED=1]
-	Tests/System/Nemesis/run --self-test
-	Tests/System/Nemesis/run --backend all --seconds 45 $(if $(SEED),--seed $(SEED))
-
-.PHONY: ha-faults
-ha-faults: fault-dependencies ## Inject faults into clusters with an embedded controller [SEED=1]
-	Tests/System/Nemesis/run --embedded --seconds 90 $(if $(SEED),--seed $(SEED))
-
-.PHONY: app-faults
-app-faults: fault-dependencies ## Check backups and locks under faults [SEED=1]
-	Tests/System/Nemesis/bank-backups $(if $(SEED),--seed $(SEED))
-	Tests/System/Nemesis/locks $(if $(SEED),--seed $(SEED))
-
-.PHONY: session-faults
-session-faults: fault-dependencies $(RELEASED_KV) ## Check sessions and views under faults and an upgrade [SEED=1]
-	Tests/System/Nemesis/sessions $(if $(SEED),--seed $(SEED))
-
-.PHONY: postgresql-test
-postgresql-test: $(if $(KV_EXECUTABLE),,build) ## Run the backend tools and a cluster on a PostgreSQL server
-	@.ci/install-dependencies postgresql
-	KV_EXECUTABLE=$(or $(KV_EXECUTABLE),.build/release/kv) Tests/run postgresql-backend
-
-.PHONY: redis-long
-redis-long: fault-dependencies $(if $(KV_EXECUTABLE),,build) ## Test more Redis clients, job queues and Redis under faults [SEED=1]
-	@.ci/install-redis-clients long
-	KV_EXECUTABLE='$(or $(KV_EXECUTABLE),.build/release/kv)' Tests/run redis-clients $(if $(SEED),--seed $(SEED))
-	Tests/System/Redis/queues $(if $(SEED),--seed $(SEED))
-	Tests/System/Redis/faults $(if $(SEED),--seed $(SEED))
-
-.PHONY: sanitize
-sanitize: fault-dependencies ## Run real clusters under a sanitizer: make sanitize SANITIZER=thread|address [SEED=1]
-	@.ci/install-dependencies certificates
-	@.ci/install-redis-clients
-	$(if $(SEED),TEST_SEED=$(SEED)) Tests/System/Sanitizers/run $(SANITIZER)
-
-.PHONY: limits
-limits: dependencies ## Send every command and route its largest requests, on each backend
-	Tests/System/Limits/run --backend all
-
-.PHONY: kubernetes-test
-kubernetes-test: $(if $(KV_EXECUTABLE),,build) $(RELEASED_KV) ## Install, scale and upgrade the Helm chart under load; needs root
-	@.ci/install-dependencies links certificates helm kubernetes
-	KV_EXECUTABLE='$(or $(KV_EXECUTABLE),.build/release/kv)' Tests/System/Kubernetes/lifecycle
-
-.PHONY: soak
-soak: fault-dependencies ## Repeat the fault injection with new seeds, stopping at the first violation [ROUNDS=60]
-	for round in $$(seq $(ROUNDS)); do Tests/System/Nemesis/run --backend all --seconds 90; done
-
-.PHONY: corruption
-corruption: fault-dependencies ## Corrupt a running node's files under load, on each backend [INJECTIONS=200]
-	for backend in file sqlite lmdb; do Tests/System/Nemesis/corruption --backend $$backend --injections $(INJECTIONS); done
-
 .PHONY: availability
-availability: fault-dependencies ## Measure failover time and compare it with etcd's
+availability: test-dependencies ## Measure failover time and compare it with etcd's
 	Tests/System/Nemesis/availability
 
+# An earlier release's binary, by its commit. It is built once and kept.
 .build/releases/%/kv:
 	git cat-file -e '$*^{commit}' || git fetch --unshallow
 	rm -rf .build/releases/source
@@ -308,13 +238,6 @@ availability: fault-dependencies ## Measure failover time and compare it with et
 	KV_COMMIT=$* $(BUILD) $$(Sources/Packaging/release-flags plain) --product kv \
 	    --package-path .build/releases/source --scratch-path .build/releases/build
 	cp .build/releases/build/release/kv $@
-
-.PHONY: upgrade-test
-upgrade-test: fault-dependencies $(if $(KV_EXECUTABLE),,build) $(RELEASED_KV) ## Test rolling upgrades from the last release, and rollbacks
-	export RELEASED_KV=$(RELEASED_KV) KV_EXECUTABLE='$(or $(KV_EXECUTABLE),.build/release/kv)'; \
-	Tests/System/Nemesis/upgrade; \
-	Tests/System/Compatibility/secured-upgrade; \
-	Tests/run backup -k ReleaseTests
 
 .PHONY: api-check
 api-check: debug-build ## Compare the CLI, HTTP API, settings and libraries with the last release
@@ -367,7 +290,3 @@ python-dependencies:
 .PHONY: plugin-dependencies
 plugin-dependencies:
 	@.ci/install-dependencies plugins
-
-.PHONY: fault-dependencies
-fault-dependencies:
-	@.ci/install-dependencies links

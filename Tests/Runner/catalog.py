@@ -3,9 +3,15 @@
 The order matters: suites start in it, so the longest come first."""
 
 import dataclasses
+import os
 import shlex
+import sys
 
 from suites import ROOT, Options, Program, Python, Suite, Swift
+
+sys.path.append(f"{ROOT}/Tests/System")
+
+from harness.program import RELEASED_KV
 
 GROUPS = {
     "short": "`make test`: the group `unit` and a short run on real processes",
@@ -26,6 +32,8 @@ PARTS_OF_ALL = {"unit", "extended", "tools", "system", "simulation", "slow"}
 SHARES = 7
 """The group `sample` runs one in this many tests. It shares no factor with the step between CI's seeds."""
 SIMULATOR = ".build/release/kv-cluster-sim"
+NEMESIS = "Tests/System/Nemesis"
+BUILD_RELEASED = f"make {os.path.relpath(RELEASED_KV, ROOT)}"
 BROKEN = "BrokenBackendTests/"
 CONFORMANCE = r"ConformanceTests/conformance\("
 DIVIDED = {
@@ -58,8 +66,20 @@ def seeded(name: str, groups: str, line: str, **more) -> Program:
     return Program(name=name, groups=groups, line=f"{choice}; {line}", **more)
 
 
-def long(name: str, line: str) -> Program:
-    return seeded(name, "long", line, runs_alone=True, minutes=150)
+def long(name: str, *commands: str) -> Program:
+    """The job builds and installs what `make test-long` does not."""
+    return seeded(name, "long", "; ".join(commands), runs_alone=True, minutes=150)
+
+
+def proof(number: int, profile: str, backend: str, links: str) -> Program:
+    return long(
+        f"proof-{number}",
+        "make release-simulator",
+        f".build/release/kv-sim run --seeds $seed...$((seed + 19999)) --jobs 2 --profile {profile}",
+        ".build/release/kv-sim run --seeds $seed...$((seed + 1999)) --jobs 2 --profile corruption",
+        f"{NEMESIS}/run --seed $seed --seconds 120 --backend {backend} --links {links}",
+        f"{NEMESIS}/corruption --seed $seed --injections 20 --per-round 4 --patience 180 --backend {backend}",
+    )
 
 
 def backup_seeds(count: int) -> str:
@@ -148,7 +168,7 @@ SYSTEM = [
     Program(
         name="nemesis-seed-11",
         groups="system",
-        line="Tests/System/Nemesis/run --seed 11 --seconds 60 --backend lmdb --links proxy",
+        line=f"{NEMESIS}/run --seed 11 --seconds 60 --backend lmdb --links proxy",
     ),
     system("embedded", "EmbeddedController", only="test_operation.py"),
     system("scaling", "Kubernetes", only="test_scaling.py"),
@@ -169,7 +189,7 @@ SYSTEM = [
     Program(
         name="killed-nodes",
         groups="system short",
-        line="Tests/System/Nemesis/run --seed 12 --seconds 20 --backend mixed --links direct --faults kill",
+        line=f"{NEMESIS}/run --seed 12 --seconds 20 --backend mixed --links direct --faults kill",
     ),
     Program(name="doc-reference", groups="system short", line="Tests/System/Docs/reference"),
     Program(name="doc-links", groups="tools short", line="Tests/System/Docs/links"),
@@ -191,25 +211,56 @@ TOOLS = [
 SEEDS = [
     seeded("new-cluster-seeds", "seeds simulated-seeds", f"{SIMULATOR} run $seed...$((seed + 149))"),
     seeded("new-seeds", "seeds simulated-seeds", ".build/release/kv-sim run --seeds $seed...$((seed + 4999))"),
-    seeded("new-nemesis-seed", "seeds", "Tests/System/Nemesis/run --seed $seed --seconds 90 --backend mixed"),
+    seeded("new-nemesis-seed", "seeds", f"{NEMESIS}/run --seed $seed --seconds 90 --backend mixed"),
+]
+PROOFS = [
+    ("swarm", "file", "direct"),
+    ("transactions", "sqlite", "proxy"),
+    ("network", "lmdb", "direct --encrypted"),
+    ("disks", "mixed", "proxy"),
+    ("clocks", "file", "proxy --encrypted"),
+    ("membership", "sqlite", "direct"),
+    ("quorums", "lmdb", "proxy --encrypted"),
+    ("controller", "mixed", "direct"),
+    ("contention", "mixed", "direct"),
+    ("tombstones", "lmdb", "direct --encrypted"),
 ]
 LONG = [
-    long("mutants", "make mutants"),
-    long("upgrade", "make upgrade-test"),
-    *(long(target, f"make {target} SEED=$seed") for target in ("nemesis", "ha-faults", "app-faults", "redis-long")),
-    long("sessions", "make session-faults SEED=$seed"),
-    long("postgresql", "make postgresql-test"),
+    long("mutants", "Tests/Simulation/Mutants/run --self-test", "Tests/Simulation/Mutants/run"),
+    long(
+        "upgrade",
+        BUILD_RELEASED,
+        f"export RELEASED_KV={shlex.quote(RELEASED_KV)}",
+        f"{NEMESIS}/upgrade",
+        "Tests/System/Compatibility/secured-upgrade",
+        "Tests/run backup -k ReleaseTests",
+    ),
+    long("nemesis", f"{NEMESIS}/run --self-test", f"{NEMESIS}/run --seed $seed --seconds 45 --backend all"),
+    long("ha-faults", f"{NEMESIS}/run --seed $seed --seconds 90 --embedded"),
+    long("app-faults", f"{NEMESIS}/bank-backups --seed $seed", f"{NEMESIS}/locks --seed $seed"),
+    long(
+        "redis-long",
+        ".ci/install-redis-clients long",
+        "Tests/run redis-clients --seed $seed",
+        "Tests/System/Redis/queues --seed $seed",
+        "Tests/System/Redis/faults --seed $seed",
+    ),
+    long("sessions", BUILD_RELEASED, f"{NEMESIS}/sessions --seed $seed"),
+    long("postgresql", ".ci/install-dependencies postgresql", "Tests/run postgresql-backend"),
     long("plain-swift", "Tests/System/Library/plain-swift"),
     long("outside-package", "Tests/System/Library/outside"),
     long("api-docs", "make api-docs"),
     long("fuzz", "Tests/Fuzz/run"),
-    *(long(f"{kind}-sanitizer", f"make sanitize SANITIZER={kind} SEED=$seed") for kind in ("thread", "address")),
-    long("limits", "make limits"),
-    long("kubernetes", "make kubernetes-test"),
+    *(
+        long(f"{kind}-sanitizer", ".ci/install-redis-clients", f"TEST_SEED=$seed Tests/System/Sanitizers/run {kind}")
+        for kind in ("thread", "address")
+    ),
+    long("limits", "Tests/System/Limits/run --backend all"),
+    long("kubernetes", BUILD_RELEASED, ".ci/install-dependencies helm kubernetes", "Tests/System/Kubernetes/lifecycle"),
     long("operator-seeds", "Tests/System/Operator/run $seed...$((seed + 199)) --jobs 6"),
     long("backup-seeds", backup_seeds(200)),
-    long("cluster-seeds-long", "make sim-cluster SEEDS=$seed...$((seed + 2999))"),
-    *(long(f"proof-{part}", f"FIRST_SEED=$seed make proof PART={part}") for part in range(10)),
+    long("cluster-seeds-long", "make cluster-simulator", f"{SIMULATOR} run $seed...$((seed + 2999))"),
+    *(proof(number, *row) for number, row in enumerate(PROOFS)),
     system("postgresql-backend", "Backends", "faults", only="long_*.py", minutes=30),
     system("redis-clients", "Redis", "faults", only="long_*.py", python="redis-clients", minutes=60),
 ]

@@ -106,7 +106,7 @@ def missing_file(chosen: list[Suite], products: pathlib.Path) -> str | None:
             needed[suite.command(Options(products=products))[0]] = f"`make debug-build` or `make unit T={suite.target}`"
         elif isinstance(suite, Python) and suite.python:
             needed[suite.command(Options())[0]] = f"`.ci/install-{suite.python}`"
-        elif isinstance(suite, Program) and catalog.SIMULATOR in suite.line:
+        elif isinstance(suite, Program) and catalog.SIMULATOR in suite.line and suite.groups != "long":
             needed[str(ROOT / catalog.SIMULATOR)] = "`make cluster-simulator`"
         for path, remedy in needed.items():
             if not os.path.exists(path):

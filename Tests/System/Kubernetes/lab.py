@@ -26,7 +26,7 @@ def enter(needs_release):
     if "KV_LAB" in os.environ:
         return pathlib.Path(os.environ["KV_LAB"])
     if missing := [name for name in PROGRAMS if not tools.find(name)]:
-        sys.exit(f"Cannot run kubelets without {', '.join(missing)}. Use make kubernetes-test, which installs them.")
+        sys.exit(f"Cannot run kubelets without {', '.join(missing)}. Run `make test-long ONLY=kubernetes`.")
     if subprocess.run([*NAMESPACES, "true"]).returncode != 0:
         sys.exit("Cannot run kubelets without namespaces. Run this test as root, or in a privileged container.")
     say("building the images")

@@ -9,7 +9,7 @@ import time
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(HERE)))
 RELEASE = "653c7a1e"
-"""The commit of the release that rolling upgrades start from. The Makefile reads this line."""
+"""The commit of the release that rolling upgrades start from."""
 RELEASED_KV = os.path.join(ROOT, ".build", "releases", RELEASE, "kv")
 
 
