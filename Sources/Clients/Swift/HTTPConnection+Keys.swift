@@ -29,11 +29,7 @@ extension HTTPConnection {
         case .ttl(let ttl):
             request.query = [("ttl", String(try Arguments.ttlSeconds(ttl)))]
             request.batchOperation = .put(key, value, ttl: ttl)
-        case .keepExisting:
-            // Earlier releases accept `keep_ttl` only in a JSON body.
-            request.headers = [("content-type", Reply.jsonMediaType)] + condition.headers
-            let text = Data(value).base64EncodedString()
-            request.body = Array(#"{"keep_ttl":true,"encoding":"base64","value":"\#(text)"}"#.utf8)
+        case .keepExisting: request.query = [("keep_ttl", "true")]
         case .until(let time): request.query = [("expires_at", String(time))]
         }
         if condition != .always { request.batchOperation = nil }

@@ -26,9 +26,7 @@ extension StoreClient {
 }
 
 extension BatchOperation {
-    /// A put that keeps the expiry of an existing key if `keepTTL` is true. Keeping the expiry needs cluster level 10.
-    /// Below that level, the operation fails with the code `upgrade_unfinished`, or as `invalid` on servers before
-    /// release 0.5.0.
+    /// A put that keeps the expiry of an existing key if `keepTTL` is true.
     public static func put(_ key: String, _ value: some Collection<UInt8>, keepTTL: Bool) -> BatchOperation {
         BatchOperation(key: key, action: .put(Array(value), ttl: nil), keepsTTL: keepTTL)
     }

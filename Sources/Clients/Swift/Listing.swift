@@ -12,7 +12,7 @@ extension StoreClient {
         keys(prefix, delimiter: delimiter, limit: nil)
     }
 
-    /// The keys in a range, in byte order. Servers before release 0.5.0 reject `start` and `end`.
+    /// The keys in a range, in byte order.
     /// - Parameters:
     ///   - prefix: empty for all keys.
     ///   - delimiter: groups the keys in the range that contain it after the prefix.
@@ -98,7 +98,7 @@ package struct KeySelection: Sendable {
     package var start: String = ""
     package var end: String = ""
 
-    /// The query parameters. Unused bounds are omitted, because earlier releases reject them.
+    /// The query parameters. Unused bounds are omitted.
     var query: [(String, String)] { [("prefix", prefix)] + [("start", start), ("end", end)].filter { !$0.1.isEmpty } }
 }
 

@@ -27,7 +27,7 @@ extension StoreClient {
     }
 
     /// The number of keys that begin with `prefix`, from `start` up to, but not including, `end`. Otherwise like
-    /// `count(prefix:)`. An empty bound means unbounded. Servers before release 0.5.0 reject non-empty bounds.
+    /// `count(prefix:)`. An empty bound means unbounded.
     public func count(prefix: String = "", start: String = "", end: String = "") async throws(StoreError) -> Int {
         var total = 0
         try await connection.countOrDelete(

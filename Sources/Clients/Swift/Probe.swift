@@ -44,7 +44,7 @@ struct Probe: Sendable {
     private func checkHealth(_ connection: HTTPConnection) async throws(StoreError) {
         let reply = try await get("/health", connection)
         let health = ServerHealth(reply.response.body)
-        // Older releases ignore the cluster ID in the request header, so the response must confirm the ID.
+        // A proxy can drop the request's header with the cluster ID, so the response must confirm the ID.
         if let requiredClusterID, health?.clusterID != requiredClusterID {
             throw StoreError(.unavailable, "\(address) did not confirm the cluster ID", code: Reply.wrongClusterCode)
         }

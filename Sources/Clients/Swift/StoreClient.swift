@@ -151,8 +151,7 @@ public struct StoreClient: Sendable {
     ///   - key: the counter's key.
     ///   - amount: the number to add, which may be negative.
     ///   - ttl: the time to live, greater than 0 and at most 100 years. With `nil`, a new value does not expire.
-    /// - Throws: the errors of `increment(_:by:)`, and `notApplied` with the code `upgrade_unfinished` while the
-    ///   cluster does not support `ttl` yet.
+    /// - Throws: the errors of `increment(_:by:)`.
     @discardableResult public func increment(
         _ key: String, by amount: Int64 = 1, ttl: Duration?
     ) async throws(StoreError) -> Int64 {

@@ -56,6 +56,6 @@ package enum Lifetime: Hashable, Sendable {
     /// The new value keeps the expiry of the key's current value.
     case keepExisting
     case ttl(Duration)
-    /// An expiry time in milliseconds since 1970. Servers before release 0.3.0 reject it.
+    /// An expiry time in milliseconds since 1970.
     case until(UInt64)
 }

@@ -55,8 +55,7 @@ struct Topology: Sendable {
         slotsPerPartition = Slot.count / count
         for (index, partition) in map.partitions.enumerated() { leaders[index] = partition.leader }
         discoveredAddressesByNode = [:]
-        // Older releases send no cluster ID. Their node addresses are ignored, because without the ID the client cannot
-        // check that the server at such an address belongs to this cluster.
+        // Without the ID, the client could not check that the server at a node's address belongs to this cluster.
         if discoversNodes, let id = map.clusterID.flatMap({ UInt64($0) }) {
             clusterID = String(id)
             for node in map.nodes {

@@ -48,7 +48,7 @@ package final class Transport: Sendable {
         body: [UInt8]? = nil, within timeout: Duration, onLines: (@Sendable (inout ServerResponse) -> Void)? = nil
     ) async throws(TransportFailure) -> ServerResponse {
         let deadline: NIODeadline = .now() + TimeAmount(timeout)
-        var response: ServerResponse = try await retryingAfterCAChange { tls throws(TransportFailure) in
+        return try await retryingAfterCAChange { tls throws(TransportFailure) in
             let request: HTTPClient.Request
             do {
                 request = try HTTPClient.Request(
@@ -66,10 +66,6 @@ package final class Transport: Sendable {
                 request, startingBy: connectDeadline, until: deadline,
                 abandoningTo: onLines == nil ? abandonedRequests : nil, onLines: onLines)
         }
-        guard let olderForm = KeyTarget.fallback(for: target, after: &response) else { return response }
-        let remaining: Duration = .nanoseconds((deadline - .now()).nanoseconds)
-        return try await send(
-            method, olderForm, to: address, headers: headers, body: body, within: max(remaining, .milliseconds(1)))
     }
 
     /// Runs `request`, and retries it once if its TLS handshake failed and the CA file has since changed. The retry is

@@ -28,8 +28,7 @@ public struct Change: Hashable, Sendable {
     /// change that is not part of a transaction.
     public var transaction: String?
     /// Whether this is the last change of its transaction that the watch delivers. It is always `true` outside a
-    /// transaction. Older servers do not mark the end of a transaction, so it is `false` for all changes in their
-    /// transactions.
+    /// transaction.
     public var isLast = true
 
     package init(
@@ -72,7 +71,7 @@ extension StoreClient {
     /// Like `watch(_:after:values:)`, with fewer heartbeats, which makes an idle watch cheaper.
     ///
     /// `heartbeat` is a whole number of seconds from 1 to 60. A silent server is detected after twice that time plus 8
-    /// seconds. The watch throws `invalid` for any other value, and on servers before release 0.5.0.
+    /// seconds. The watch throws `invalid` for any other value.
     public func watch(_ prefix: String = "", after position: String? = nil, values: Bool = true, heartbeat: Duration)
         -> Watch
     {

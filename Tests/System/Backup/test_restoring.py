@@ -81,7 +81,8 @@ class PermissionTests(BackupCase):
         security = os.path.join(self.folder, "security")
         cluster = Cluster(self.binary, self.folder, 1, settings={"partitions": 1, "security_folder": security})
         cluster.command("security", "init")
-        options = {"reader": [], "writer": ["--permissions", "write"], "tenant": ["--permissions", "write", "--prefix", "app/"]}
+        options = {"reader": [], "writer": ["--permissions", "write"]}
+        options["tenant"] = [*options["writer"], "--prefix", "app/"]
         tokens = {name: cluster.command("security", "add", name, *more).strip() for name, more in options.items()}
         self.addCleanup(cluster.kill)
         cluster.start(wait=False)

@@ -1,21 +1,17 @@
-"""Every client reaches exactly the key that it names, through real proxies and on older nodes."""
+"""Every client reaches exactly the key that it names, through real proxies."""
 
 import contextlib
-import http.client
-import http.server
 import json
 import os
 import pathlib
 import subprocess
 import tempfile
-import threading
 import unittest
 from urllib.parse import quote
 
 import kvstore
 from harness import proxies
 from harness.cluster import Cluster
-from harness.ports import LOOPBACK
 from harness.processes import end, inherited, output, spawn
 from harness.program import executable
 
@@ -63,26 +59,6 @@ def python(url):
         yield lambda operation, key: calls[operation](key)
 
 
-class OlderNode(http.server.BaseHTTPRequestHandler):
-    """Rejects a key in the query, and a search, as 0.5.0 does. Forwards everything else."""
-
-    protocol_version = "HTTP/1.1"
-
-    def forward(self):
-        body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        path = self.path.replace("/kv/increment?key=", "/kv/other?").replace("match=", "unknown=")
-        with contextlib.closing(http.client.HTTPConnection(*self.server.node, timeout=60)) as connection:
-            connection.request(self.command, path.replace("/?key=", "/?name="), body or None, dict(self.headers))
-            response = connection.getresponse()
-            self.send_response_only(response.status)
-            for name, value in response.getheaders():
-                self.send_header(name, value)
-            self.end_headers()
-            self.wfile.write(response.read())
-
-    do_GET = do_POST = do_PUT = do_DELETE = forward  # noqa: N815
-
-
 class KeyTests(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
@@ -104,13 +80,6 @@ class KeyTests(unittest.TestCase):
                 run("del", key)
                 self.assertEqual(self.stored(), {}, key)
 
-    def older_node(self):
-        server = self.enterContext(http.server.ThreadingHTTPServer((LOOPBACK, 0), OlderNode))
-        server.node = self.cluster.http["worker1"]
-        threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
-        self.addCleanup(server.shutdown)
-        return server.server_address
-
     def test_a_proxy_does_not_change_the_key(self):
         for number, name in enumerate(proxies.NAMES):
             with proxies.proxy(name, self.cluster.http["controller"]) as url:
@@ -120,29 +89,16 @@ class KeyTests(unittest.TestCase):
                     self.check(swift, url + path, keys)
                 self.check(cli, f"{url}/store", proxies.awkward_keys(SEED + number, 4))
 
-    def test_an_older_node_gets_the_key_in_the_path(self):
-        for client in (cli, swift, python):
-            self.check(client, "http://{}:{}".format(*self.older_node()), ["/app/db", "a b%"])
-
-    def test_an_older_node_behind_a_proxy_gets_no_other_key(self):
-        with proxies.proxy("nginx", self.older_node()) as url:
-            for client in (cli, swift, python):
-                self.check(client, url, ["a b"])
-                with client(url) as run, self.assertRaisesRegex((OSError, kvstore.Invalid), "connect directly"):
-                    run("put", "/app/db")
-                self.assertEqual(self.stored(), {})
-
-    def test_the_cli_searches_new_and_older_nodes(self):
+    def test_the_cli_searches_beyond_one_page(self):
         for start in (0, 1000, 2000):
             puts = [{"op": "put", "key": f"user:{number:04}", "value": "x"} for number in range(start, start + 1000)]
             self.cluster.ask("/batch?timeout=25000", method="POST", document={"operations": puts})
         self.addCleanup(self.cluster.ask, "/keys?all=true&timeout=25000", method="DELETE")
-        for url in (self.cluster.url(), "http://{}:{}".format(*self.older_node())):
 
-            def ls(*arguments, url=url):
-                return output([executable(build=False), "ls", "--url", url, *arguments])
+        def ls(*arguments):
+            return output([executable(build=False), "ls", "--url", self.cluster.url(), *arguments])
 
-            self.assertEqual(ls("--match", "999").split(), ["user:0999", "user:1999", "user:2999"])
-            self.assertEqual(ls("user:2", "--match", "*:?5?7", "--limit", "2").split(), ["user:2507", "user:2517"])
-            self.assertEqual(ls("--match", "2999", "--values"), "user:2999\tx\n")
-            self.assertEqual(json.loads(ls("--match", "none", "-o", "json"))["keys"], [])
+        self.assertEqual(ls("--match", "999").split(), ["user:0999", "user:1999", "user:2999"])
+        self.assertEqual(ls("user:2", "--match", "*:?5?7", "--limit", "2").split(), ["user:2507", "user:2517"])
+        self.assertEqual(ls("--match", "2999", "--values"), "user:2999\tx\n")
+        self.assertEqual(json.loads(ls("--match", "none", "-o", "json"))["keys"], [])

@@ -13,7 +13,7 @@ from harness.processes import inherited
 from harness.suite import shared_cluster
 from harness.waiting import eventually
 from kvstore import Client, Invalid, OutcomeUnknown, Put, Refused, Reset, Unavailable
-from scripted import HANG_UP, NODE, Mock, answer, problem
+from scripted import HANG_UP, Mock, answer, problem
 from test_streams import event, stream
 
 
@@ -45,17 +45,12 @@ class ScriptedTests(unittest.TestCase):
         self.assertRaisesRegex(Invalid, "has ended", session.put, "k", b"")
         self.assertIn("'k' may still appear", logs.output[0])
 
-    def test_a_put_adopts_the_current_version_and_has_no_condition_on_release_0_5_0(self):
-        script = result("put", 412, version="1.2.3"), problem(400, "malformed_json"), PUT, DELETED
+    def test_a_put_adopts_the_current_version(self):
+        script = result("put", 412, version="1.2.3"), PUT, DELETED
         with self.client(*script).session(ttl=600) as session:
             session.put("k", b"")
-        conditions = [json.loads(body)["operations"][0].get("if_version") for _, body in self.mock.requests[:3]]
-        self.assertEqual(conditions, ["absent", "1.2.3", None])
-
-    def test_old_nodes_are_skipped_with_new_connections(self):
-        with self.client(*[NODE] * 10, PUT, DELETED).session(ttl=600) as session:
-            session.put("k", b"")
-        self.assertGreater(len(self.mock.connections), 10)
+        conditions = [json.loads(body)["operations"][0].get("if_version") for _, body in self.mock.requests[:2]]
+        self.assertEqual(conditions, ["absent", "1.2.3"])
 
     def test_a_hung_server_costs_the_key_and_does_not_prevent_leaving(self):
         self.addCleanup((ended := threading.Event()).set)

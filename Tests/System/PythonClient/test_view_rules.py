@@ -18,8 +18,6 @@ class World:
 
     def __init__(self, seed, has_late_resets):
         self.has_late_resets = has_late_resets
-        self.caught_up = False if seed % 2 else None
-        """Release 0.5.0 does not say that it has caught up."""
         self.random, self.view = random.Random(seed), _ViewState(1 << 20)
         self.logs, self.states = {tag: [] for tag in TAGS}, {tag: [{}] for tag in TAGS}
         self.shown, self.position, self.listing = dict.fromkeys(TAGS, 0), None, None
@@ -80,7 +78,7 @@ class World:
                 self.view.reset()
             case kind, position:
                 self.position = position
-                self.view.heartbeat(kind == "behind" or self.caught_up)
+                self.view.heartbeat(kind == "behind")
                 assert kind == "current" or not self.view.is_current
 
     def list(self):
@@ -112,9 +110,7 @@ def loaded(max_bytes):
     view.reset()
     view.page(view.listing, None)
     view.disconnected()
-    view.heartbeat(None)
-    assert not view.is_current, "the first heartbeat of release 0.4.0 proves nothing"
-    view.heartbeat(None)
+    view.heartbeat(False)
     return view
 
 

@@ -192,7 +192,7 @@ class Client(_BaseClient):
         concurrent changes may or may not appear.
 
         Args:
-            start: the first possible key. Servers before release 0.5.0 reject it, and `end`.
+            start: the first possible key.
             end: the key before which the listing stops. An empty bound is no bound.
             limit: the maximum number of keys and groups.
 
@@ -309,7 +309,7 @@ class Client(_BaseClient):
                 the first item is a Reset.
             values: whether changes include values.
             heartbeat: whole seconds between the heartbeats of an idle watch, from 1 to 60. A hung node is noticed after
-                two of them and 8 s. Servers before release 0.5.0 reject it.
+                two of them and 8 s.
             timeout: the time limit of the first connection. It does not limit the wait for a change.
 
         Cost: a dedicated connection, with a heartbeat every second by default.

@@ -81,8 +81,6 @@ class _Connection:
     def end(self, answer: _Answer) -> None:
         """Records that the whole response has been read."""
         is_last = "close" in answer.fields.get("connection", "").lower()
-        # Behind a load balancer, only a new connection can reach a node that has been upgraded.
-        is_last |= answer.status == 404 and answer.request.path == "/session"
         self.is_reusable = answer.is_persistent and answer.is_delimited and not is_last
         self.used_at = time.monotonic()
 

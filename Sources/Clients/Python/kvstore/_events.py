@@ -22,11 +22,9 @@ class _Event:
     id: str | None
     data: bytes
 
-    def is_behind(self) -> bool | None:
-        """None if the server does not say. Release 0.4.0 never does, and 0.5.0 only while it is behind."""
+    def is_behind(self) -> bool:
         try:
-            behind = _object(json.loads(self.data)).get("behind")
-            return behind if isinstance(behind, bool) else None
+            return _object(json.loads(self.data)).get("behind") is True
         except (RecursionError, TypeError, ValueError) as error:
             raise _Garbled("a heartbeat is malformed") from error
 

@@ -9,7 +9,7 @@ from ._base_client import _BaseClient
 from ._batch_sender import SMALL_VALUE
 from ._errors import Invalid, _Missing
 from ._key_target import INCREMENT, _target
-from ._protocol import _Answer, _put_fields, _Request
+from ._protocol import _Answer, _Request
 from ._types import Delete, Entry, Get, Increment, Put
 from ._validation import _condition, _key, _number, _text, _ttl, _value
 
@@ -47,9 +47,9 @@ async def _put(
     query = {} if ttl is None else {"ttl": repr(_ttl(ttl))}
     body = _value(value)
     if keep_ttl:
-        # Earlier releases support it only in a JSON body.
-        fields["Content-Type"] = "application/json"
-        body = json.dumps(_put_fields(Put(name, body, ttl, keep_ttl))).encode()
+        if ttl is not None:
+            raise Invalid("ttl and keep_ttl are mutually exclusive")
+        query["keep_ttl"] = "true"
     request = _Request("PUT", _target(name), key=name, query=query, fields=fields, body=body, is_write=True)
     is_combinable = if_version is None and not if_absent and not keep_ttl and len(body) <= SMALL_VALUE
     operation = Put(name, body, ttl) if is_combinable else None

@@ -50,7 +50,7 @@ class _Listing(Generic[Parsed]):
 
 
 def _selection(prefix: str | bytes, start: str | bytes, end: str | bytes) -> dict[str, str]:
-    """The query for these keys. Unused bounds are left out, because earlier releases reject them."""
+    """The query for these keys. Unused bounds are left out."""
     bounds = {"start": _utf8(start), "end": _utf8(end)}
     return {"prefix": _utf8(prefix)} | {name: bound for name, bound in bounds.items() if bound}
 

@@ -218,7 +218,7 @@ class _Item:
 
 
 def _put_fields(put: Put) -> dict[str, Any]:
-    """The value and `keep_ttl` as they are sent. Earlier releases reject `keep_ttl` in a batch even if it is false."""
+    """The value and `keep_ttl` as they are sent."""
     if put.keep_ttl and put.ttl is not None:
         raise Invalid("ttl and keep_ttl are mutually exclusive")
     fields = {"value": base64.b64encode(_value(put.value)).decode(), "encoding": "base64"}

@@ -25,7 +25,6 @@ from ._errors import (
     _reason,
 )
 from ._http_parser import _CutOff
-from ._key_target import _fallback
 from ._pool import _Pool
 from ._protocol import Parsed, _Answer, _Request
 from ._routing import _Address, _Attempts
@@ -77,8 +76,6 @@ class _Router:
 
         async def send_alone() -> Parsed:
             answer = await self._exchange(server, request, share, attempts.deadline, cancelled)
-            if older_form := _fallback(answer):
-                answer = await self._exchange(server, older_form, share, attempts.deadline, cancelled)
             leader = answer.fields.get("kv-leader")
             leaders = [] if request.key is None or leader is None else [(request.key, leader)]
             self._observe(server.address, answer.status < 500 and "kv-served-by" in answer.fields, leaders)
@@ -231,7 +228,7 @@ class _Router:
             is_ready = answer.status == 200 and 2 * peers["connected"] >= peers["total"]
         except (AttributeError, LookupError, RecursionError, TypeError, ValueError):
             health, is_ready = {}, False
-        # Older releases ignore the request header, so the response must confirm the ID.
+        # A proxy can drop the request header, so the response must confirm the ID.
         if probe.required_id not in (None, health.get("cluster_id")):
             raise Unavailable(f"{probe.address} did not confirm the cluster ID", code="wrong_cluster")
         if "cluster" in health and not is_ready:

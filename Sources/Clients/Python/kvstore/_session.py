@@ -19,10 +19,10 @@ class Session(_Keeper):
     def put(self, key: str | bytes, value: bytes) -> None:
         """Durably writes a value of up to 64 KiB with the session's TTL, replacing any value, and keeps the key alive.
 
-        On servers from release 0.6.0, an earlier put that was delayed cannot replace this one.
+        An earlier put that was delayed cannot replace this one.
 
         Raises:
-            NotApplied: the write was not applied before the client's timeout, or no node supports sessions.
+            NotApplied: the write was not applied before the client's timeout.
             OutcomeUnknown: the write may have been applied. If so, it is not renewed and expires. Put the key again.
             Invalid: the session has ended, or would exceed 1,000 keys, including lost ones.
             Refused, NotThisStore

@@ -14,9 +14,6 @@ from ._routing import _Attempts
 from ._session_state import _ABSENT, _Reply, _Step
 from ._validation import _documents, _text, _version
 
-_OLD_NODE_ATTEMPTS = 8
-"""How often a request looks for an upgraded node without a pause. Each attempt selects a random node."""
-
 
 class _SingleAttempt(_Attempts):
     """The server gets `seconds`, and its response may take `extra_seconds` longer."""
@@ -38,7 +35,6 @@ async def _send(router: _Router, ttl: float, steps: list[_Step], seconds: float)
     """
     is_renewal = all(step.operation == "renew" for step in steps)
     attempts = _SingleAttempt(seconds, min(ttl, 8 * seconds) if is_renewal else 0)
-    has_conditions = any(step.operation == "put" for step in steps)
 
     def parse(answer: _Answer) -> list[_Reply | StoreError]:
         results = _documents(answer.document(), "results")
@@ -47,31 +43,24 @@ async def _send(router: _Router, ttl: float, steps: list[_Step], seconds: float)
             router.report(answer.address, errors[0])
         return replies
 
-    for _ in range(_OLD_NODE_ATTEMPTS):
-        try:
-            return await router.attempt(_request(ttl, steps, has_conditions), parse, attempts)
-        except Unavailable as error:
-            return [NotApplied(str(error), code=error.code)] * len(steps)
-        except StoreError as error:
-            if error.code == "malformed_json" and has_conditions:
-                has_conditions = False  # Release 0.5.0 rejects the whole request if a put has a condition.
-            elif error.code != "unknown_path":
-                return [error] * len(steps)
-        if not attempts.has_time(0):
-            break
-    return [NotApplied("sessions need release 0.5.0 or later; upgrade the nodes", code="unknown_path")] * len(steps)
+    try:
+        return await router.attempt(_request(ttl, steps), parse, attempts)
+    except Unavailable as error:
+        return [NotApplied(str(error), code=error.code)] * len(steps)
+    except StoreError as error:
+        return [error] * len(steps)
 
 
-def _request(ttl: float, steps: list[_Step], has_conditions: bool) -> _Request:
-    operations = [_operation(step, has_conditions) for step in steps]
+def _request(ttl: float, steps: list[_Step]) -> _Request:
+    operations = [_operation(step) for step in steps]
     body = json.dumps({"ttl": ttl, "operations": operations}, ensure_ascii=False).encode()
     return _Request("POST", "/session", fields={"Content-Type": "application/json"}, body=body, is_write=True)
 
 
-def _operation(step: _Step, has_conditions: bool) -> dict[str, str]:
+def _operation(step: _Step) -> dict[str, str]:
     if step.operation == "put":
         put = {"op": "put", "key": step.key, "value": base64.b64encode(step.value).decode(), "encoding": "base64"}
-        return put | ({"if_version": step.if_version} if has_conditions else {})
+        return put | {"if_version": step.if_version}
     return {"op": step.operation, "key": step.key, "receipt": step.receipt}
 
 

@@ -70,7 +70,7 @@ class _Topology:
             raise ValueError("the number of partitions must be a power of two up to 16384")
         leaders = ["" if entry["leader"] is None else _text(entry, "leader") for entry in partitions]
         discovered: dict[str, list[_Address]] = {}
-        # Without an ID, as in older releases, a node cannot be distinguished from one of another cluster.
+        # Without an ID, a node cannot be distinguished from one of another cluster.
         if self.discovers and re.fullmatch(r"[0-9]{1,20}", document.get("cluster_id", "")):
             for node in _documents(document, "nodes"):
                 for text in (_text(node, "address"), node.get("public_url", "")):

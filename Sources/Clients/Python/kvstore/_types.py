@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass, field
 from datetime import timedelta
-from typing import Any, Literal
+from typing import Literal
 
 from ._errors import StoreError
 
@@ -27,7 +27,7 @@ class Change:
 
     `value` is None for a deletion, or if values were not requested. The changes of a transaction are delivered
     consecutively and share the same `transaction`. `last` is true for the last of them, and for a change outside a
-    transaction. Older servers do not mark the end of a transaction.
+    transaction.
     """
 
     kind: Kind
@@ -55,7 +55,7 @@ class Get:
 class Put:
     """Writes a key, in a batch or a transaction. `ttl` is in seconds, or a timedelta.
 
-    `keep_ttl` keeps the key's expiry instead of removing it. It excludes `ttl`, and needs cluster level 10.
+    `keep_ttl` keeps the key's expiry instead of removing it. It excludes `ttl`.
     """
 
     key: str | bytes
@@ -78,15 +78,6 @@ class Increment:
     key: str | bytes
     by: int = 1
     ttl: float | timedelta | None = None
-
-
-def _unpickle(self: Any, state: list[Any]) -> None:
-    """Applies the defaults of fields that pickles from earlier versions lack."""
-    type(self).__init__(self, *state)
-
-
-# Assigned here because early Python 3.11 releases overwrite a __setstate__ in the body of a dataclass with slots.
-Put.__setstate__ = Increment.__setstate__ = Change.__setstate__ = _unpickle  # type: ignore[attr-defined]
 
 
 @dataclass(frozen=True, slots=True)

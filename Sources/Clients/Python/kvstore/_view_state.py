@@ -73,7 +73,7 @@ class _ViewState:
         self.awaits_restore = False
         """Whether the last heartbeat would have published a new cluster's empty draft."""
         self._max_bytes = max_bytes
-        self._has_reset = self._has_heartbeat = False
+        self._has_reset = False
         self._transaction: list[Change] = []
         self._transaction_size = 0
         self._streamed: dict[int, tuple[int, int, int]] = {}
@@ -90,7 +90,7 @@ class _ViewState:
     def disconnected(self) -> None:
         """The next connection repeats an unfinished transaction from its start."""
         self._take_transaction()
-        self.needs_reconnect = self._has_heartbeat = False
+        self.needs_reconnect = False
         self._set_current(False)
 
     def reset(self, position: str | None = None) -> None:
@@ -109,9 +109,6 @@ class _ViewState:
             self._merge([entry for entry in entries if _is_newer(entry, draft.deleted.get(entry.key))])
 
     def change(self, change: Change) -> None:
-        # Older servers do not mark the end of a transaction.
-        if self._transaction and self._transaction[0].transaction != change.transaction:
-            self._commit()
         self._transaction.append(change)
         self._transaction_size += _size(change)
         # A transaction may delete every key and write as many new ones.
@@ -119,21 +116,16 @@ class _ViewState:
         if change.last:
             self._commit()
 
-    def heartbeat(self, is_behind: bool | None) -> None:
-        """`is_behind` is None if the server does not say."""
-        self._commit()
-        # Release 0.4.0 never reports that it is behind, and sends its first heartbeat before all leaders have replied.
-        self._has_heartbeat |= is_behind is not None
-        if self._draft.disputed and not is_behind and (self._has_heartbeat or self.published is self._draft):
+    def heartbeat(self, is_behind: bool) -> None:
+        if self._draft.disputed and not is_behind:
             # The previous stream skipped changes, and broke before it could send its reset.
             self._start_draft()
-        is_complete = self._has_heartbeat and not is_behind and self.listing is None and not self.needs_reconnect
+        is_complete = not is_behind and self.listing is None and not self.needs_reconnect
         is_emptied = bool(self.published.entries) and not self._draft.entries
         is_replaced = self._has_reset and self._draft.cluster_id != self.published.cluster_id
         self.awaits_restore = is_complete and is_emptied and is_replaced
         if is_complete and not self.awaits_restore:
             self.published = self._draft
-        self._has_heartbeat = True
         self._set_current(self._has_reset and self.published is self._draft and not is_behind)
 
     def _start_draft(self, cluster_id: bytes | None = None) -> None:

@@ -17,37 +17,9 @@ extension HTTPConnection {
             var server = try await selectServer(nil, requiresRecentResponse: true, retryBudget)
             // The caller's `timeout` already leaves time to try another server.
             server.reservesFailoverTime = false
-            do throws(StoreError) {
-                return try await send(document, as: request, server, retryBudget)
-            } catch {
-                guard error.code == "unknown_path" else { throw error }
-                // Close the connection, because a load balancer may choose another node only for a new connection.
-                request.headers = headers + [("connection", "close")]
-                let failure = StoreError(
-                    .notApplied, "\(server.address) does not support sessions; upgrade the nodes to 0.5.0 or later",
-                    code: "sessions_unsupported")
-                recordServerFailure(failure, at: server.address)
-                throw failure
-            }
-        }
-    }
-
-    private func send(
-        _ document: SessionRequestBody, as request: Request, _ server: SelectedServer, _ retryBudget: RetryBudget
-    ) async throws(StoreError) -> [SessionStep.Result] {
-        do throws(StoreError) {
             return try await sendAttempt(request, server, retryBudget) { reply throws(StoreError) in
                 try results(of: document.operations, in: reply)
             }
-        } catch {
-            // Release 0.5.0 rejects the whole request if a put has a condition.
-            guard error.code == "malformed_json", document.operations.contains(where: { $0.ifVersion != nil }) else {
-                throw error
-            }
-            var (document, request) = (document, request)
-            for index in document.operations.indices { document.operations[index].ifVersion = nil }
-            request.body = try Request.json(document)
-            return try await send(document, as: request, server, retryBudget)
         }
     }
 
@@ -116,5 +88,5 @@ private struct SessionRequestBody: Encodable {
     }
 
     let ttl: Double
-    var operations: [Operation]
+    let operations: [Operation]
 }

@@ -12,7 +12,7 @@ package struct SessionStep: Hashable, Sendable {
     }
 
     package enum Result: Hashable, Sendable {
-        /// The put or renewal succeeded. Release 0.5.0 returns no version.
+        /// The put or renewal succeeded.
         case held(receipt: String, version: Version? = nil)
         /// The put was not applied, because the key has this version, or is absent.
         case conflict(Version?)

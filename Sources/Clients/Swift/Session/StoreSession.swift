@@ -41,14 +41,13 @@ public final class StoreSession: Sendable {
         renewalTask = Task { await keeper.renewUntilClosed() }
     }
 
-    /// Durably writes a key, replacing any value, and keeps it alive. This also restores a lost key. On servers from
-    /// release 0.6.0, an earlier put that was delayed cannot replace this one.
+    /// Durably writes a key, replacing any value, and keeps it alive. This also restores a lost key. An earlier put
+    /// that was delayed cannot replace this one.
     /// - Parameters:
     ///   - key: 1 to 480 bytes of UTF-8, none of them 0.
     ///   - value: up to 64 KiB.
     /// - Throws: the errors of `StoreClient.put`. After `outcomeUnknown` the key is not renewed until it is put again.
-    ///   Also `invalid` for more than 1,000 keys or an ended session, and `notApplied` with the code
-    ///   `sessions_unsupported` if the servers are older than release 0.5.0.
+    ///   Also `invalid` for more than 1,000 keys or an ended session.
     public func put(_ key: String, _ value: some Collection<UInt8>) async throws(StoreError) {
         try await put(pairs: [(key, Array(value))])
     }

@@ -105,9 +105,6 @@ struct ViewState: Sendable {
             pendingChangeBytes += VersionedMap.size(key: change.key, value: change.value)
             if change.isLast { applyPendingChanges() }
         case .heartbeat(let newPosition, let isBehind):
-            // Older servers do not mark the end of a transaction. A heartbeat with a position implies that end, because
-            // a position never falls inside a transaction.
-            if newPosition != nil { applyPendingChanges() }
             position = newPosition ?? position
             isCaughtUp = !isBehind
             if isCaughtUp { handleCaughtUp(hasPosition: newPosition != nil) }
