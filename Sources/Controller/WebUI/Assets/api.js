@@ -51,8 +51,6 @@ function problemOf(response, body, text, writes) {
   const described = body && typeof body === "object" ? body : {};
   // Without a statement by the cluster only a refusal (4xx) proves that a write did not happen.
   const assumed = response.status >= 500 ? "unknown" : "not_applied";
-  if (described.detail?.startsWith("the key is empty") && response.url.includes("/?key="))
-    described.detail = "This key needs version 0.6.0 on every node. Finish the upgrade, or use the kv CLI.";
   return new Problem({
     ...described,
     title: described.title || response.statusText || `HTTP status ${response.status}`,

@@ -5,16 +5,6 @@ import { question } from "./dialog.js";
 import { el } from "./dom.js";
 import { bytes, list, number, plural } from "./format.js";
 
-/** The controller's plan, or null when its release makes none. A release that doesn't know the question refuses it. */
-async function planOf(name) {
-  try {
-    return (await call(`nodes/${encodeURIComponent(name)}/drain?plan=true`, { method: "POST" })).body;
-  } catch (error) {
-    if (error.code === "unknown_parameter") return null;
-    throw error;
-  }
-}
-
 function planView({ partitions, bytes: size, nodes, short }) {
   const rows = nodes.map((node) =>
     el(
@@ -64,20 +54,12 @@ function planView({ partitions, bytes: size, nodes, short }) {
 
 /** Shows what would move and runs `change` when it is confirmed; false when it is not. `kind` is drain or remove. */
 export async function planned(name, kind, change) {
-  const plan = await planOf(name);
-  const content =
-    plan === null
-      ? [
-          el("p", {
-            textContent:
-              "All of its replicas will move to other nodes. This controller version cannot estimate their size.",
-          }),
-        ]
-      : plan.reason
-        ? [el("p", { className: "notice", data: { tone: "warn" }, textContent: plan.reason })]
-        : planView(plan);
+  const plan = (await call(`nodes/${encodeURIComponent(name)}/drain?plan=true`, { method: "POST" })).body;
+  const content = plan.reason
+    ? [el("p", { className: "notice", data: { tone: "warn" }, textContent: plan.reason })]
+    : planView(plan);
   const title = kind === "drain" ? `Drain ${name}?` : `Remove ${name} permanently?`;
-  const action = plan?.reason ? null : kind === "drain" ? "Drain" : "Remove";
+  const action = plan.reason ? null : kind === "drain" ? "Drain" : "Remove";
   if (!(await question({ title, content, action }))) return false;
   await change();
   return true;

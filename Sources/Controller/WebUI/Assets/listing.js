@@ -7,22 +7,11 @@ import { describeEntries } from "./redis.js";
 export const pageSize = 200;
 const previewBytes = 120;
 
-/** Older releases cut no previews; their listings have neither values nor sizes, since values would come whole. */
-let hasPreviews = true;
-
 async function page(query, cursor, signal) {
-  for (;;) {
-    try {
-      // With previews, a search would read the values of all the keys that it skips.
-      const preview = hasPreviews && !query.match ? previewBytes : null;
-      const body = await keysPage({ limit: pageSize, ...query, cursor, preview }, signal);
-      return await withoutInternalRecords(body, query.prefix, signal);
-    } catch (error) {
-      if (error.code === "unknown_parameter" && query.match) error.detail = "Searching needs version 0.6.0 on every node.";
-      if (error.code !== "unknown_parameter" || !hasPreviews || query.match) throw error;
-      hasPreviews = false;
-    }
-  }
+  // With previews, a search would read the values of all the keys that it skips.
+  const preview = query.match ? null : previewBytes;
+  const body = await keysPage({ limit: pageSize, ...query, cursor, preview }, signal);
+  return withoutInternalRecords(body, query.prefix, signal);
 }
 
 const encoder = new TextEncoder();

@@ -137,5 +137,5 @@ export const loadWho = () =>
     () => {},
   );
 
-/** Settles when it is known who looks; older releases don't say, and refuse what isn't allowed. */
+/** Settles when it is known who looks, or after two seconds. */
 export const whoKnown = Promise.race([loadWho(), new Promise((resolve) => setTimeout(resolve, 2_000))]);

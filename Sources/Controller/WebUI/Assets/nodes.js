@@ -66,7 +66,7 @@ export function show(place, { signal }) {
     el("th", { scope: "col", textContent: "Writes, 15 min", data: { column: "spark" } }),
   );
   const rows = el("tbody");
-  const table = el("table", { className: "nodes", data: { traffic: true, zones: false } }, el("thead", {}, head), rows);
+  const table = el("table", { className: "nodes", data: { zones: false } }, el("thead", {}, head), rows);
   place.append(
     el("header", { className: "title" }, el("h1", { tabIndex: -1, textContent: "Nodes" })),
     el("section", { className: "panel flush", aria: { "aria-label": "Nodes" } }, table),
@@ -115,10 +115,9 @@ export function show(place, { signal }) {
         try {
           const { body } = await call(withQuery("history", { range: "15m", node: name }), { signal });
           traffic.set(name, body.series);
-        } catch (error) {
-          // A controller without a history has no such columns.
+        } catch {
+          // The banner reports a lost connection, and the next round tries again.
           if (signal.aborted) return;
-          if (error.code === "unknown_path") return setData(table, "traffic", false);
         }
       }
       render();

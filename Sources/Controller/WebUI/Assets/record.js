@@ -132,8 +132,6 @@ export const expiryOf = (record) => (record?.expires_at ? { at: record.expires_a
 /**
  * Writes `bytes` if the key still has `version`, or is absent if there is none. `expiry` is null for never, {ttl} in
  * seconds or {at} in milliseconds since 1970.
- * Nodes of an older release know neither traces nor expiry times. They refuse them before anything is written, so the
- * request can be sent again without.
  */
 export async function write(key, { bytes, version, expiry, leader }) {
   rejectRedisStructure(key, bytes);
@@ -143,17 +141,9 @@ export async function write(key, { bytes, version, expiry, leader }) {
     try {
       return await call(withQuery(keyPath(key), parameters), { method: "PUT", headers: condition(version), bytes });
     } catch (error) {
-      if (error.code === "unknown_parameter" && parameters.trace) delete parameters.trace;
-      else if (error.code === "unknown_parameter" && parameters.expires_at) {
-        delete parameters.expires_at;
-        parameters.ttl = Math.max(0.001, (expiry.at - serverNow()) / 1000);
-      } else if (
-        ["unknown_node", "node_unreachable"].includes(error.code) &&
-        error.outcome === "not_applied" &&
-        parameters.node
-      )
-        delete parameters.node;
-      else throw error;
+      const isLeaderGone = ["unknown_node", "node_unreachable"].includes(error.code) && error.outcome === "not_applied";
+      if (!isLeaderGone || !parameters.node) throw error;
+      delete parameters.node;
     }
   }
 }

@@ -157,9 +157,7 @@ export function sentence() {
       : `It is created when the nodes have joined.${away.size ? ` Waiting for ${names}.` : ""}`;
     return { tone: "warn", label: "Not ready", title: "There is no cluster map yet.", detail };
   }
-  // During a rolling upgrade, the state can come from an older controller.
-  const { leaderless } = health.partitions;
-  const unavailable = health.unavailable ?? { reads: leaderless, writes: leaderless };
+  const { unavailable = {} } = health;
   const label = health.reason_codes?.includes("no_quorum") ? "Outage" : (verdicts[health.verdict] ?? health.verdict);
   const [work, notes] = [[...repairs(away), ...otherWork()], otherReasons()];
   if (lastingly(unavailable.writes || unavailable.reads)) {
