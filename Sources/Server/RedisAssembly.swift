@@ -49,17 +49,11 @@ struct RedisAssembly {
         guard !configuration.redis.isEmpty else { return }
         let sharedMetrics = ListenerMetrics(maximumConnections: budget.maximumRedisConnections, sampler: sampler)
         metrics = { (sharedMetrics.counters, sharedMetrics.gauges) }
-        // Until a rolling upgrade is finished, also limit Redis values to `max_value_bytes`, because a restore may
-        // reach nodes of the old release, which reject larger values.
-        let legacyValueBytes: Int = min(valueBytes, configuration.limits.maxValueBytes)
-        let currentValueLimit: @Sendable () -> Int = {
-            node.level >= ClusterLevel.largeRedisValues ? valueBytes : legacyValueBytes
-        }
         listeners = configuration.redis.map { redis in
             let settings = ListenerSettings(
                 host: redis.listen.host, port: redis.listen.port, address: redis.advertise.description,
                 database: redis.database, timeoutMilliseconds: UInt64(redis.timeout.milliseconds),
-                maximumValueBytes: currentValueLimit(), maximumConnections: budget.maximumRedisConnections,
+                maximumValueBytes: valueBytes, maximumConnections: budget.maximumRedisConnections,
                 maximumBufferBytes: budget.memory.redisBufferBytes)
             return RedisServer(
                 settings, node: node, certificates: security.certificates, access: security.access,

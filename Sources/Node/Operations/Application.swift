@@ -35,8 +35,6 @@ package enum ApplicationReply: Hashable, Sendable {
     case rejected(OperationRejection)
     /// The request may take effect now, later or never.
     case unknown
-    /// The cluster level is too low. Nothing was sent.
-    case unsupported
 }
 
 /// Reads a replica directly. The replica may be stale, so results must be confirmed by an operation.
@@ -66,11 +64,6 @@ package protocol ApplicationHost: AnyObject {
     var reader: any PartitionReader { get }
     /// Whether lookups in the backend are currently too slow to run on the event loop.
     var areReadsSlow: Bool { get }
-    /// The cluster level, as last known to this node.
-    var clusterLevel: Int { get }
-    /// Whether a node with a full disk still accepts a transaction whose only puts are `ReclaimNote`s, the small
-    /// records in which an application lists the records that it has yet to delete.
-    var acceptsReclaimNotesWhenFull: Bool { get }
     /// Whether the write buffer is full and is being flushed to the backend, so that rejected writes will fit later.
     var isFlushingBacklog: Bool { get }
 

@@ -8,24 +8,18 @@ enum ConfigCommand {
     /// Handles CONFIG, inside or outside a transaction. Returns either the encoded reply or the call to forward to the
     /// leader.
     static func step(_ arguments: [Bytes], _ session: Session, _ listener: Listener) throws -> Request.Step {
-        // Older leaders do not support `notify-keyspace-events`. Until the cluster level supports that setting,
-        // requests for it are not forwarded, and its value is reported as empty.
-        let forwardsToLeader: Bool = listener.clusterLevel >= ClusterLevel.keyspaceNotifications
         switch (arguments[1].keyword, arguments.count) {
         case ("get", 3...):
             let patterns: [Glob] = arguments[2...].prefix(128).map { Glob(Array($0.keyword.utf8)) }
             let isRequested: (String) -> Bool = { name in patterns.contains { $0.matches(Array(name.utf8)) } }
-            var namesAndValues: [Bytes] = settings(of: listener).filter { isRequested($0.key) }.flatMap {
+            let namesAndValues: [Bytes] = settings(of: listener).filter { isRequested($0.key) }.flatMap {
                 [Array($0.utf8), Array($1.description.utf8)]
             }
-            if isRequested(EventClasses.settingName) {
-                if forwardsToLeader { return forwardedStep(SettingCommands.get, namesAndValues) }
-                namesAndValues += [Array(EventClasses.settingName.utf8), []]
-            }
+            if isRequested(EventClasses.settingName) { return forwardedStep(SettingCommands.get, namesAndValues) }
             return .responded(Reply.map(namesAndValues.map(Reply.bulk)).encoded(as: session.protocolVersion))
         case ("set", 4...):
             guard session.readOnlyTokenName == nil else { throw CommandError.noPermission("config|set") }
-            if let eventClasses = try applySettings(arguments[2...], listener), forwardsToLeader {
+            if let eventClasses = try applySettings(arguments[2...], listener) {
                 return forwardedStep(SettingCommands.set, [eventClasses])
             }
             return .responded(Reply.ok.encoded(as: session.protocolVersion))
@@ -64,7 +58,7 @@ enum ConfigCommand {
             case "slowlog-log-slower-than": threshold = try number(in: -1 ... .max)
             case "slowlog-max-len": length = Int(try number(in: SlowLog.maximumLengthRange))
             case EventClasses.settingName:
-                _ = try EventClasses(parsing: value, level: listener.clusterLevel)
+                _ = try EventClasses(parsing: value)
                 eventClasses = value
             default:
                 throw CommandError(

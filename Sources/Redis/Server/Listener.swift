@@ -266,7 +266,6 @@ final class Listener: ClientHost {
 
     var now: UInt64 { clock() / 1_000_000 }
     var nowMicroseconds: UInt64 { clock() / 1_000 }
-    var clusterLevel: Int { node.level }
     var wallMilliseconds: UInt64 { Clocks.wallMilliseconds() }
 
     func call(_ message: Bytes, timeout: UInt64, completion: @escaping (ApplicationReply) -> Void) {

@@ -43,9 +43,7 @@ package struct ListenerSettings: Sendable {
     package let address: String
     package let database: String
     package let timeoutMilliseconds: UInt64
-    /// The maximum value length, which can rise with the cluster level.
-    package var maximumValueBytes: Int { valueLimit() }
-    private let valueLimit: @Sendable () -> Int
+    package let maximumValueBytes: Int
     /// The limit on the total connections of all listeners that share a `ListenerMetrics`.
     package let maximumConnections: Int
     /// The limit on the total buffers of this listener's connections. Above it, the connection with the largest buffers
@@ -54,7 +52,7 @@ package struct ListenerSettings: Sendable {
 
     package init(
         host: String, port: Int, address: String, database: String, timeoutMilliseconds: UInt64,
-        maximumValueBytes: @autoclosure @escaping @Sendable () -> Int,
+        maximumValueBytes: Int,
         maximumConnections: Int, maximumBufferBytes: Int = 256 << 20
     ) {
         self.host = host
@@ -62,7 +60,7 @@ package struct ListenerSettings: Sendable {
         self.address = address
         self.database = database
         self.timeoutMilliseconds = timeoutMilliseconds
-        valueLimit = maximumValueBytes
+        self.maximumValueBytes = maximumValueBytes
         self.maximumConnections = maximumConnections
         self.maximumBufferBytes = maximumBufferBytes
     }

@@ -275,10 +275,6 @@ final class Pipeline {
                 "the command was not applied, because a leader failed while running it or its batch; check the nodes' logs before repeating it"
             )
         case .diskFull: .diskFull
-        case .unsupported:
-            CommandError(
-                "Redis needs cluster level \(ClusterLevel.applications), and requests above 40 MiB need the next one; upgrade all nodes and run `kv upgrade finish`"
-            )
         }
     }
 }

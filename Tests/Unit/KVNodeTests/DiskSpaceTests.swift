@@ -137,8 +137,8 @@ import Testing
         #expect(node.outcome(of: delete)?.isApplied == true)
     }
 
-    @Test(arguments: [8, 9]) func `a full disk accepts the reclaim notes of an application`(level: Int) throws {
-        let node = try SteppedCore(level: level)
+    @Test func `a full disk accepts the reclaim notes of an application`() throws {
+        let node = try SteppedCore()
         node.core.turn([.storage(Self.full)])
         let (host, note) = (node.makeHost(), Operation.put("{db}!r/1", bytes: 100))
         func isApplied(_ operation: Operation) -> Bool? {
@@ -147,21 +147,20 @@ import Testing
             node.run()
             return outcome?.isApplied
         }
-        #expect(host.acceptsReclaimNotesWhenFull == (level == 9))
-        #expect(isApplied(.all(.delete(try Key("{db}0/a"), .none), note)) == (level == 9))
+        #expect(isApplied(.all(.delete(try Key("{db}0/a"), .none), note)) == true)
         #expect(isApplied(.all(note, .put("{db}0/a", bytes: 1))) == false)
         #expect(isApplied(.all(.put("{db}!r/2", bytes: 2_000))) == false)
         #expect(node.outcome(of: .all(note)) == .rejected(.full))
     }
 
-    @Test(arguments: [8, 9]) func `a full disk accepts a limited number of pauses from clients`(level: Int) throws {
-        let node = try SteppedCore(level: level)
+    @Test func `a full disk accepts a limited number of pauses from clients`() throws {
+        let node = try SteppedCore()
         node.core.turn([.storage(Self.full)])
         for (key, bytes) in [("{db}!root", 65), ("{db}!r/1", 1), ("{db}!root/probe", 1), ("db}!root", 1)] {
             #expect(node.outcome(of: .put(key, bytes: bytes)) == .rejected(.full))
         }
         let accepted = (0..<300).count { node.outcome(of: .put("{db\($0)}!root", bytes: 32))?.isApplied == true }
-        #expect(accepted == (level == 9 ? DiskState.maximumPauseNotes : 0))
+        #expect(accepted == DiskState.maximumPauseNotes)
     }
 
     @Test func `a follower that accepts only deletes also accepts reclaim notes`() throws {

@@ -166,20 +166,18 @@ import Testing
         }
     }
 
-    @Test func anOutcomeThatAPeerCouldNotParseOrReceiveBecomesARejection() {
+    @Test func anOutcomeThatAPeerCouldNotReceiveBecomesARejection() {
         let key = key(0, of: PartitionID(0))
         func sent(_ outcome: Outcome, of operation: KVReplication.Operation, isCongested: Bool = false) -> Outcome {
             PendingOperation(
                 partition: PartitionID(0), operation: operation, begunAt: 0, deadline: .max,
                 origin: .peer(NodeID(2), id: 1), stage: .inStateMachine
-            ).outcomeForPeer(outcome, clusterLevel: 7, isCongested: isCongested)
+            ).outcomeForPeer(outcome, isCongested: isCongested)
         }
         let large = Outcome.value(record(key, [UInt8](repeating: 1, count: 20_000)))
         #expect(sent(large, of: .get(key)) == large)
         #expect(sent(large, of: .get(key), isCongested: true) == .rejected(.overloaded))
-        var transaction = Transaction(tests: [], then: [.get(key)], otherwise: [])
-        #expect(sent(.rejected(.tooLarge), of: .transaction(transaction)) == .rejected(.overloaded))
-        transaction.readLimit = 1
+        let transaction = Transaction(tests: [], then: [.get(key)], otherwise: [])
         #expect(sent(.rejected(.tooLarge), of: .transaction(transaction)) == .rejected(.tooLarge))
     }
 

@@ -33,7 +33,7 @@ import Testing
         #expect(result.text == "unavailable")
     }
 
-    @Test(arguments: [.rejected(.electing), .rejected(.full), .unsupported] as [ApplicationReply])
+    @Test(arguments: [.rejected(.electing), .rejected(.full)] as [ApplicationReply])
     func aRejectionAfterAnUnknownOutcomeIsUncertain(reply: ApplicationReply) {
         let listener = partition.addListener()
         (listener.nextFates, listener.fate) = ([.responseLost], .responded(reply))
@@ -82,13 +82,6 @@ import Testing
         listener.nextFates = [.responseLost, .responded(.rejected(.electing)), .delayed]
         #expect(listener.run("INCR a") == ":1")
         #expect(listener.timeouts == [5_000, 5_000, 5_000, 5_000])
-    }
-
-    @Test func aCommandFailsImmediatelyIfTheClusterLevelIsTooLow() {
-        let listener = partition.addListener()
-        listener.fate = .responded(.unsupported)
-        #expect(listener.run("SET a 1") == "unsupported")
-        #expect(listener.batches.count == 1)
     }
 
     @Test func aFullDiskAcceptsReadsAndDeletes() {

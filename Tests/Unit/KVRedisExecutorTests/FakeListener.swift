@@ -38,7 +38,6 @@ final class FakeListener: ClientHost {
     var pollFate = Fate.delivered
     var pingFate = Fate.delivered
     var delayed: [Bytes] = []
-    var clusterLevel = ClusterLevel.newest
     private(set) var client: DatabaseClient!
     private(set) var batches: [Batch] = []
     private(set) var polls = 0

@@ -9,9 +9,7 @@ final class FakePartition: ApplicationHost, PartitionReader {
     static let layout = KeyLayout(database: "test")!
 
     var records: [Key: Record] = [:]
-    var clusterLevel = ClusterLevel.newest
     var isFull = false
-    var acceptsReclaimNotesWhenFull = false
     var takesRemovals = false
     var isFlushingBacklog = false
     /// Offloaded work is skipped, as if no thread could be started.
@@ -115,7 +113,7 @@ final class FakePartition: ApplicationHost, PartitionReader {
         if let outcome = intercept(transaction) { return outcome }
         for case .put(let key, let value, _, _) in transaction.then
         where isFull && !(takesRemovals && transaction.putsOnlyRemoveData) {
-            guard acceptsReclaimNotesWhenFull, ReclaimNote.matches(key, value) else { return .rejected(.full) }
+            guard ReclaimNote.matches(key, value) else { return .rejected(.full) }
         }
         comparedKeys.formUnion(transaction.tests.map(\.key))
         hiddenKeys.subtract(transaction.tests.map(\.key))

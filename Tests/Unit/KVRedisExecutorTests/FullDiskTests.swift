@@ -40,22 +40,9 @@ import Testing
         #expect(listener.run("DEL " + keys[..<500].joined(separator: " ")) == ":500")
     }
 
-    @Test func theReclaimTaskIsStoredOnceThereIsSpaceAndThenSurvivesAFailover() {
-        partition.isFull = true
-        #expect(listener.run("UNLINK list") == ":1")
-        partition.isFull = false
-        partition.run(for: 3_000) {
-            partition.records.keys.contains { $0.hasPrefix(FakePartition.layout.reclaimTasksPrefix) }
-        }
-        #expect(!partition.stored("!p/").isEmpty)
-        partition.failOver()
-        partition.run(for: 3_000)
-        #expect(garbage == [])
-    }
-
     @Test(arguments: ["DEL list", "UNLINK list", "FLUSHDB", "FLUSHALL"])
-    func withReclaimNotesAFailoverLeavesNoGarbage(command: String) {
-        (partition.isFull, partition.acceptsReclaimNotesWhenFull) = (true, true)
+    func aFailoverLeavesNoGarbage(command: String) {
+        partition.isFull = true
         #expect(listener.run("SET other 1")?.hasPrefix("-OOM ") == true)
         #expect(listener.run(command) == (command.hasPrefix("FLUSH") ? "+OK" : ":1"))
         #expect(!garbage.isEmpty)
@@ -86,7 +73,7 @@ import Testing
         listener.run("SADD set a b", "HSET hash a 1 b 2", "ZADD zset 1 a 2 b", "XADD stream 1 a 1", "XADD stream 2 a 2")
         listener.run("XGROUP CREATE stream group 0", "XREADGROUP GROUP group worker COUNT 1 STREAMS stream >")
         let before = partition.records
-        (partition.isFull, partition.acceptsReclaimNotesWhenFull) = (true, true)
+        partition.isFull = true
         #expect(listener.run(command)?.hasPrefix("-OOM ") == true)
         #expect(partition.records == before)
         partition.takesRemovals = true
@@ -95,7 +82,7 @@ import Testing
     }
 
     @Test func writesBatchedWithARemovalAreStillRejected() {
-        (partition.isFull, partition.acceptsReclaimNotesWhenFull, partition.takesRemovals) = (true, true, true)
+        (partition.isFull, partition.takesRemovals) = (true, true)
         let replies = [
             listener.start("LPOP list"), listener.start("RPUSH list a"), listener.start("COPY list b"),
         ]
@@ -115,7 +102,7 @@ import Testing
     }
 
     @Test func aResentBatchGetsADefiniteResponse() {
-        (partition.isFull, partition.acceptsReclaimNotesWhenFull, partition.takesRemovals) = (true, true, true)
+        (partition.isFull, partition.takesRemovals) = (true, true)
         // The first response, and that of the first resend.
         listener.nextFates = [.responseLost, .responseLost]
         let replies = [listener.start("LPOP list"), listener.start("RPUSH list a")]

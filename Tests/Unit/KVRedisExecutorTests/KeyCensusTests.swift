@@ -58,10 +58,4 @@ import Testing
         refresh()
         #expect(census.counts[0].keys == 1 && partition.now - start < 100)
     }
-
-    @Test func `a leader running an older release is not queried`() {
-        listener.clusterLevel = 8
-        refresh()
-        #expect(listener.batches.isEmpty && census.counts.isEmpty)
-    }
 }

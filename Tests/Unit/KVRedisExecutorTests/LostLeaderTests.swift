@@ -59,28 +59,28 @@ import Testing
         #expect(result.text == (wasAlive ? "suspectedOfLeaderFailure" : "*1 $1 a"))
     }
 
-    @Test(arguments: [8, 9]) func aMemoryIntensiveRequestIsNotRetriedAfterALeaderFailure(level: Int) {
+    @Test func aMemoryIntensiveRequestIsNotRetriedAfterALeaderFailure() {
         var settings = RedisApplication.Settings { nil }
         settings.limits.memoryBytes = 80_000
         partition.elect(RedisApplication(host: partition, settings: settings, seed: 99))?.stop()
         partition.store(Bytes(repeating: 49, count: 20_000), at: FakePartition.key("large"))
-        (listener.clusterLevel, listener.nextFates) = (level, [.leaderLost])
+        listener.nextFates = [.leaderLost]
         let results = [listener.start("APPEND large 1"), listener.start("INCR count")]
         partition.run()
-        #expect(results[0].text?.hasPrefix(level == 9 ? "-BUSY " : ":20001") == true && results[1].text == ":1")
-        #expect(listener.run("APPEND large 1") == (level == 9 ? ":20001" : ":20002"))
+        #expect(results[0].text?.hasPrefix("-BUSY ") == true && results[1].text == ":1")
+        #expect(listener.run("APPEND large 1") == ":20001")
     }
 
-    @Test(arguments: [8, 9]) func aBulkWriteSurvivesTheFailureOfAStuckLeader(level: Int) {
+    @Test func aBulkWriteSurvivesTheFailureOfAStuckLeader() {
         partition.limits.memoryBytes = 80_000
         partition.failOver()
         let listener = partition.addListener(timeout: 2_000)
-        (listener.clusterLevel, listener.nextFates) = (level, [.stuck])
+        listener.nextFates = [.stuck]
         let result = listener.start("MSET" + (0..<100).map { " key\($0) 1" }.joined())
         partition.run(for: 600)
         listener.loseLeader()
         partition.run()
-        #expect(result.text == (level == 9 ? "+OK" : "suspectedOfLeaderFailure"))
+        #expect(result.text == "+OK")
     }
 
     @Test func aLargeBatchHasALongerTimeout() {

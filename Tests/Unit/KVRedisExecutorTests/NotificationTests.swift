@@ -26,7 +26,7 @@ import Testing
         subscriber = partition.addListener()
         writer = partition.addListener()
         var root = Root()
-        root.eventClasses = try EventClasses(parsing: Array("EA".utf8), level: ClusterLevel.newest)
+        root.eventClasses = try EventClasses(parsing: Array("EA".utf8))
         partition.store(root.encoded, at: FakePartition.layout.rootKey)
         let topic = Topic(Array("*".utf8), isPattern: true)
         subscriber.client.subscriptions.add(inbox, to: topic)
@@ -194,7 +194,7 @@ import Testing
         classes: String
     ) throws {
         var root = Root()
-        root.eventClasses = try EventClasses(parsing: Array(classes.utf8), level: ClusterLevel.newest)
+        root.eventClasses = try EventClasses(parsing: Array(classes.utf8))
         partition.store(root.encoded, at: FakePartition.layout.rootKey)
         writer.run("SET a 1")
         #expect(received() == ["0__:set a"])

@@ -66,9 +66,4 @@ import Testing
         let isAccepted = add(from: 1, isRead: true, to: &upload)
         #expect(isAccepted)
     }
-
-    @Test func belowLevel9NothingIsSent() {
-        listener.clusterLevel = 8
-        #expect(listener.run(command) == "unsupported" && listener.run("EXISTS key") == ":0")
-    }
 }

@@ -23,7 +23,6 @@ import Testing
     init() {
         partition.limits.maximumWrittenRecords = 10
         partition.largeCommits.stepRecords = 4
-        partition.acceptsReclaimNotesWhenFull = true
         partition.failOver()
         listener = partition.addListener()
         other = partition.addListener()
@@ -77,12 +76,6 @@ import Testing
         #expect(listener.run(command) == ":1")
         #expect(sizes.count == Self.transactions.count && sizes.max() == 6)
         #expect(partition.stored("0/k").count == 12 && leftovers == [])
-    }
-
-    @Test func belowLevel9TheLimitsOfOneTransactionApply() {
-        partition.clusterLevel = 8
-        #expect(listener.run(command)?.hasPrefix("-ERR the command writes more than 10 records") == true)
-        #expect(listener.run(existing) == ":0")
     }
 
     @Test func aCommandBeyondTheLargeLimitChangesNothing() {
@@ -425,13 +418,13 @@ import Testing
         return results.map(\.text)
     }
 
-    @Test(arguments: [8, 9]) func clientsWaitForALongRequestOnTheWorker(level: Int) {
-        (listener.clusterLevel, partition.isWorkerStalled) = (level, true)
+    @Test func clientsWaitForALongRequestOnTheWorker() {
+        partition.isWorkerStalled = true
         let result = listener.start("DEL small" + String(repeating: " absent", count: 1_100))
         partition.run(for: 4_000)
         partition.isWorkerStalled = false
         partition.run()
-        #expect(result.text == (level == 9 ? ":1" : "uncertain"))
+        #expect(result.text == ":1")
     }
 
     @Test func clientsWaitForASlowBackend() {

@@ -33,7 +33,6 @@ final class ListenerFixture {
             }
         }
 
-        let level = ClusterLevel.newest
         let isCutOff = Atomic(false)
         private let calls = Mutex<[Call]>([])
 

@@ -106,20 +106,17 @@ import Testing
         }
     }
 
-    @Test func theOldFormatStaysUntilTheUpgradeIsFinished() throws {
-        redis.level = 8
+    @Test func aStreamOfLevel8IsReadAndGetsItsCountersAtTheNextWrite() throws {
         try add(1...3)
         redis("xdel", "x", 1)
-        for line in ["xgroup create x g 0", "xreadgroup group g a streams x >", "xack x g 1", "xsetid x 9"] {
-            let reply = redis.run(BudgetCases.arguments(of: line, repetitions: 1))
-            #expect(reply.transcribed.hasSuffix("`kv upgrade finish`"))
+        try redis.commit { context in
+            let collection = try #require(try TreeCollection.open([0x78], as: .stream, context))
+            collection.metadata.removeLast(collection.metadata.count - 16)
+            try collection.save()
         }
-        redis.expectTranscript("xinfo groups x => []")
         #expect(try redis.commit { try TreeCollection.open([0x78], as: .stream, $0)?.metadata.count } == 16)
-        redis.level = 9
+        redis.expectTranscript("xinfo groups x => []\nxrange x - + => [[2-0 [f v]] [3-0 [f v]]]")
         redis.expectTranscript("xgroup create x g 2\nxadd x 4 f v")
-        // A new leader may not know the cluster level yet.
-        redis.level = 8
         redis.expectTranscript("xadd x 5 f v\nxreadgroup group g a count 1 streams x > => [[x [[3-0 [f v]]]]]")
         #expect(field("entries-added", of: redis("xinfo", "stream", "x")) == ":4")
     }

@@ -73,12 +73,11 @@ import Testing
 
     @Test func theSettingIsParsedAndPrintedAsInRedis() throws {
         for (text, printed) in ["": "", "KA": "AK", "Eg$lshzxetd": "AE", "ExgK": "gxKE", "nE": "nE", "EAn": "AnE"] {
-            #expect(try EventClasses(parsing: Array(text.utf8), level: 9).description == printed)
+            #expect(try EventClasses(parsing: Array(text.utf8)).description == printed)
         }
-        for (text, level) in ["Em": 9, "E?": 9, "Ex": 8] {
-            #expect(throws: CommandError.self) { try EventClasses(parsing: Array(text.utf8), level: level) }
+        for text in ["Em", "E?"] {
+            #expect(throws: CommandError.self) { try EventClasses(parsing: Array(text.utf8)) }
         }
-        #expect(try EventClasses(parsing: [], level: 8) == [])
     }
 
     @Test func theSettingIsATrailingFieldOfTheRoot() throws {

@@ -10,7 +10,6 @@ final class MemoryDatabase: RecordSource, CommandEnvironment {
     var limits = CommandLimits()
     var now: UInt64 = 1_700_000_000_000
     var database = 0
-    var level = ClusterLevel.newest
     var version = ProtocolVersion.resp2
     /// The numbers of records that the last group commit read and wrote.
     private(set) var reads = 0
@@ -40,7 +39,6 @@ final class MemoryDatabase: RecordSource, CommandEnvironment {
         (reads, writes) = (0, 0)
         let set = RecordSet(source: self, now: now, limits: limits)
         let keyspace = Keyspace(records: set, layout: layout, seed: sequence << 32)
-        keyspace.clusterLevel = level
         let context = CommandContext(keyspace: keyspace, environment: self, database: database, version: version)
         let result = try body(context)
         database = context.database

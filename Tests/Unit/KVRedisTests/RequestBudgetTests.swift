@@ -122,13 +122,12 @@ struct RequestBudgetTests {
         }
     }
 
-    @Test(arguments: [8, 9]) func theErrorForAnOversizedValueMentionsAnUnfinishedUpgrade(level: Int) {
+    @Test func theErrorForAnOversizedValueNamesTheSettings() {
         let redis = MemoryDatabase()
-        (redis.level, redis.limits.valueBytes) = (level, 4)
-        let hint = level == 8 ? "; values above max_value_bytes need `kv upgrade finish`" : ""
+        redis.limits.valueBytes = 4
         redis.expectTranscript(
             "set k 12345 => !ERR string exceeds maximum allowed size of 4 bytes "
-                + "(limits.max_redis_value_bytes or max_value_bytes)" + hint + "; nothing was changed")
+                + "(limits.max_redis_value_bytes or max_value_bytes); nothing was changed")
     }
 
     #if Redis

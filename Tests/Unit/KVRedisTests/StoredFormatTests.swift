@@ -123,7 +123,7 @@ struct StoredFormatTests {
         ] as [(String, Bytes)])
     func theRootEndsWithTheNotificationSetting(setting: String, bits: Bytes) throws {
         var root = Root()
-        root.eventClasses = try EventClasses(parsing: Array(setting.utf8), level: 9)
+        root.eventClasses = try EventClasses(parsing: Array(setting.utf8))
         let start: Bytes = header + [17, 16] + Bytes(0...15)
         let stored: Bytes = start + [0] + bits
         #expect(root.encoded == stored)

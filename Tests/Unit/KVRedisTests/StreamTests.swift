@@ -125,10 +125,12 @@ import Testing
     }
 
     @Test func theStoredFormatIsFixed() throws {
-        redis.level = 8
         redis("xadd", "x", "258-3", "f", "vw")
         let id: Bytes = [0, 0, 0, 0, 0, 0, 1, 2, 0, 0, 0, 0, 0, 0, 0, 3]
-        let parts: [Bytes] = [[0, 16], id, [1, 25, 0, 32], id, [12, 2, 1, 0x66, 2, 0x76, 0x77]]
+        let parts: [Bytes] = [
+            [0, 35], id, Bytes(repeating: 0, count: 16), [1, 0, 0], [1, 25, 0, 32], id,
+            [12, 2, 1, 0x66, 2, 0x76, 0x77],
+        ]
         #expect(try redis.storedEntry("x").payload == Array(parts.joined()))
     }
 }

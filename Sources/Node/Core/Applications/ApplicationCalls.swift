@@ -53,7 +53,6 @@ final class ApplicationCalls {
         onLeaderLoss: @escaping () -> Void = {}
     ) {
         guard cluster.map != nil else { return completion(.rejected(.electing)) }
-        guard cluster.level >= ClusterLevel.applications else { return completion(.unsupported) }
         if applications.leads(partition) {
             return applications.receive(request, in: partition, isLocal: true, reply: completion)
         }
@@ -167,7 +166,6 @@ extension PeerReply {
         switch reply {
         case .response(let bytes): self = .application(bytes)
         case .rejected(let rejection): self = .outcome(.rejected(rejection))
-        case .unsupported: self = .outcome(.rejected(.failed))
         case .unknown: self = .outcome(.unknown(acked: 0, required: 0))
         }
     }

@@ -6,9 +6,6 @@ import KVPeers
 /// Sends requests to the application (`PartitionApplication`) that runs at the leader of any partition, such as the
 /// executor of Redis commands. Thread-safe.
 package protocol ApplicationGateway: Sendable {
-    /// The cluster level, as far as this node knows.
-    var level: Int { get }
-
     /// Sends the request once to the leader of the key's partition. `completion` is called once, on any thread, perhaps
     /// before this method returns, and must not block. If the leader failed without responding, `onLeaderLoss` is
     /// called before `completion`.

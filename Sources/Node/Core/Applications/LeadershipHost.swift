@@ -73,8 +73,6 @@ final class LeadershipHost: ApplicationHost, PartitionReader {
     var wallMilliseconds: UInt64 { context.wallTime }
     var reader: any PartitionReader { self }
     var areReadsSlow: Bool { context.prefetcher.isSlow }
-    var clusterLevel: Int { operations.clusterLevel }
-    var acceptsReclaimNotesWhenFull: Bool { operations.supportsReclaimNotes }
     var isFlushingBacklog: Bool {
         (context.storage.isOverOverlayLimit || context.storage.isOverUnflushedLimit)
             && context.storage.degradation == nil

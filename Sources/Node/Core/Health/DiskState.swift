@@ -48,8 +48,6 @@ final class DiskState {
     /// Whether the disk currently rejects writes.
     var rejectsWrites: Bool { storage.diskCondition != .writable }
 
-    var supportsReclaimNotes: Bool { cluster.level >= ClusterLevel.reclaimNotes }
-
     // MARK: Peers
 
     func recordFullPeer(_ peer: NodeID) {
@@ -102,13 +100,13 @@ final class DiskState {
         _ operation: Operation, in partition: PartitionID, membership: @autoclosure () -> Membership,
         mayStoreReclaimNotes: @autoclosure () -> Bool = false
     ) -> SpacePolicy.Decision {
-        let isReclaimNoteWrite = operation.storesOnlyReclaimNotes && supportsReclaimNotes && mayStoreReclaimNotes()
+        let isReclaimNoteWrite = operation.storesOnlyReclaimNotes && mayStoreReclaimNotes()
         var write = SpacePolicy.Write(
             operation.freesSpace
                 ? .deletes : isReclaimNoteWrite ? .reclaimNotes : operation.putsOnlyRemoveData ? .removals : .values,
             bytes: operation.journalBytes)
         write.isBlockedByPeers =
-            !fullNoticeTimes.isEmpty && !isReclaimNoteWrite && !fullPeersAccept(operation)
+            !fullNoticeTimes.isEmpty && !isReclaimNoteWrite && !operation.freesSpace
             && lacksQuorumWithSpace(
                 in: membership(), assumingSpaceOn: write.kind == .removals ? peersAcceptingRemovals : [])
         var policy = policy(for: write.bytes)
@@ -131,7 +129,6 @@ final class DiskState {
     /// Followers store it like any other `ReclaimNote`.
     private func admitAsPause(_ operation: Operation) -> SpacePolicy.Decision {
         guard case .put(let key, let value, _, _) = operation, ReclaimNote.isPauseMarker(key, value),
-            supportsReclaimNotes,
             pauseNoteCount < Self.maximumPauseNotes
         else { return .full }
         let decision = policy(for: value.count).decideAsLeader(
@@ -220,13 +217,6 @@ final class DiskState {
 
     private func removeExpiredNotices() {
         fullNoticeTimes = fullNoticeTimes.filter { context.now < $0.value + Self.noticeLifetime }
-    }
-
-    /// Whether peers with a full disk still store the operation. Older releases drop every transaction on a full disk,
-    /// which would leave the transaction unresolved and its keys locked.
-    private func fullPeersAccept(_ operation: Operation) -> Bool {
-        if case .transaction = operation, cluster.level < ClusterLevel.transactionLimits { return false }
-        return operation.freesSpace
     }
 
     /// Whether the full disks of peers prevent a value from reaching a write quorum.

@@ -49,10 +49,6 @@ final class OperationRunner {
         router.invalidateLeader(node, partition, in: self)
     }
     func recordClientTraffic() { lastClientTrafficAt = now }
-    /// Whether the cluster can store a `ReclaimNote` even on a full disk. Such a note is an application's list of
-    /// records to delete.
-    var supportsReclaimNotes: Bool { disk.supportsReclaimNotes }
-    var clusterLevel: Int { cluster.level }
     func rejectNewOperations(with rejection: OperationRejection) { shutdownRejection = rejection }
 
     /// Whether the full disks of peers prevent a value from reaching a write quorum of the partition.
@@ -286,7 +282,7 @@ final class OperationRunner {
             completion(finishedOperation.outcome)
         case .peer(let node, let id), .detour(let node, let id):
             let outcome: Outcome = finishedOperation.pending.outcomeForPeer(
-                finishedOperation.outcome, clusterLevel: cluster.level, isCongested: peers.links.isCongested(node))
+                finishedOperation.outcome, isCongested: peers.links.isCongested(node))
             let reply = PeerMessage.reply(id: id, .outcome(outcome))
             // A large read result goes to the link immediately, so that `isCongested` accounts for it when the next
             // result in this turn is sent.

@@ -66,18 +66,9 @@ struct PendingOperation {
     /// When this node first found no reachable leader for the operation.
     var leaderlessSince: UInt64?
 
-    /// Returns the outcome to send to the forwarding peer. If the peer could not decode the outcome, or a congested
-    /// link could not carry it, returns an `.overloaded` rejection instead, because the peer would otherwise wait until
-    /// its timeout.
-    func outcomeForPeer(_ outcome: Outcome, clusterLevel: @autoclosure () -> Int, isCongested: @autoclosure () -> Bool)
-        -> Outcome
-    {
-        if case .rejected(.tooLarge) = outcome, case .transaction(let transaction) = operation {
-            // A peer that sets `readLimit` can decode this rejection, even if this node has not yet learned that the
-            // cluster has reached `ClusterLevel.transactionLimits`.
-            let canPeerDecode = transaction.readLimit != nil || clusterLevel() >= ClusterLevel.transactionLimits
-            return canPeerDecode ? outcome : .rejected(.overloaded)
-        }
-        return outcome.isLargeRead && isCongested() ? .rejected(.overloaded) : outcome
+    /// Returns the outcome to send to the forwarding peer. If a congested link could not carry it, returns an
+    /// `.overloaded` rejection instead, because the peer would otherwise wait until its timeout.
+    func outcomeForPeer(_ outcome: Outcome, isCongested: @autoclosure () -> Bool) -> Outcome {
+        outcome.isLargeRead && isCongested() ? .rejected(.overloaded) : outcome
     }
 }

@@ -104,7 +104,7 @@ enum StreamCommands {
             default: throw CommandError.syntax
             }
         }
-        let stream: EntryStream = try EntryStream(forGroupsAt: arguments[1], context)
+        let stream: EntryStream = try EntryStream(arguments[1], context)
         guard stream.exists else { throw CommandError.noSuchKey }
         guard id >= stream.metadata.maxDeletedID else { throw tooSmall("current max_deleted_entry_id") }
         guard try stream.count == 0 || id >= stream.id(at: stream.count - 1) else {

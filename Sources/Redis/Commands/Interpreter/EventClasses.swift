@@ -44,8 +44,7 @@ package struct EventClasses: OptionSet, Hashable, Sendable, CustomStringConverti
     }
 
     /// Parses the argument of CONFIG SET.
-    /// - Parameter level: the cluster level.
-    package init(parsing text: Bytes, level: Int) throws(CommandError) {
+    package init(parsing text: Bytes) throws(CommandError) {
         let errorPrefix: String = "CONFIG SET failed (possibly related to argument '\(Self.settingName)') - "
         self = []
         guard text.count <= 256 else { throw CommandError(errorPrefix + "the value is longer than 256 bytes") }
@@ -57,11 +56,6 @@ package struct EventClasses: OptionSet, Hashable, Sendable, CustomStringConverti
                 throw CommandError(errorPrefix + "Invalid event class character. Use 'Ag$lshzxeKEtdn'.")
             }
             formUnion(letter.value)
-        }
-        guard isEmpty || level >= ClusterLevel.keyspaceNotifications else {
-            throw CommandError(
-                "keyspace notifications need cluster level \(ClusterLevel.keyspaceNotifications); upgrade all nodes "
-                    + "and run `kv upgrade finish`")
         }
     }
 

@@ -10,7 +10,7 @@ package enum SettingCommands {
 
     /// CONFIG SET. The argument is the new value.
     package static let set: Command = Command("config|set", 2, .write) { arguments, context in
-        try context.keyspace.setEventClasses(EventClasses(parsing: arguments[1], level: context.keyspace.clusterLevel))
+        try context.keyspace.setEventClasses(EventClasses(parsing: arguments[1]))
         return .ok
     }
 

@@ -20,7 +20,7 @@ package struct KeyStatistics: Hashable, Sendable {
     }
 }
 
-/// One short step of the census: the scan that counts the keys of all numbered databases. It requires cluster level 9.
+/// One short step of the census: the scan that counts the keys of all numbered databases.
 ///
 /// A listener requests a step by sending DBSIZE with a resume position that starts with NUL. No stored key contains
 /// NUL, and no client can set such a position. The NUL is followed by the database number and the position in that

@@ -14,22 +14,14 @@ package final class Keyspace {
     /// The random stamp of the pages that this group commit writes. A page's parent stores the stamp too, and a page is
     /// valid only if the two stamps match.
     package let stamp: UInt64
-    /// The cluster level, which decides the formats that may be written.
-    package var clusterLevel: Int = ClusterLevel.newest
-    /// Whether this group commit runs on a full disk, which accepts only deletes. The caller must then call
-    /// `UnrecordedGarbage(replacingTasksOf:)` at the end of each request.
+    /// Whether this group commit runs on a full disk, which accepts only deletes and `ReclaimNote`s.
     package var isFullDiskMode = false
-    /// Whether reclaim tasks and the root record can be written even on a full disk, which makes `UnrecordedGarbage`
-    /// unnecessary.
-    package var storesTasksOnFullDisk = false
     /// Whether a write that replaces a plain string or creates a key may be committed without checking the old record's
     /// version. This requires that the leader's replica has every committed record. At worst, a corrupt backend fails
     /// to return an existing collection, so the write replaces that collection without reclaiming its pages.
     package var allowsBlindWrites: Bool = false
     /// The ID of the write set that is waiting for disk space, if there is one.
     package var pendingWriteSetID: UInt64?
-    /// The trees that become garbage if this group commit succeeds, and whose reclaim tasks a full disk cannot store.
-    package var unrecordedGarbage = UnrecordedGarbage()
     /// The earliest due time of the reclaim tasks that were written, in milliseconds since 1970.
     package private(set) var earliestTaskDueAt: UInt64?
     /// The collections that were written and the streams that were removed, for which clients may be waiting.
@@ -48,8 +40,6 @@ package final class Keyspace {
     /// The enabled classes of keyspace events, from the root that was parsed last. They are current, because every
     /// access to a key parses the root again if it has changed.
     private var eventClasses: EventClasses = []
-    /// The immediately due reclaim tasks for trees that were scheduled while a full disk cannot store them.
-    private var newTreeTasks: [ReclaimTask] = []
     private var cachedRoot: (root: Root, prefixes: [Bytes?])?
 
     package init(records: RecordSet, layout: KeyLayout, seed: UInt64) {
@@ -142,8 +132,6 @@ package final class Keyspace {
         let text =
             "string exceeds maximum allowed size of \(records.limits.valueBytes) bytes (limits.max_redis_value_bytes"
             + (records.limits.valueBytes < CommandLimits.valueBytesCeiling ? " or max_value_bytes)" : ")")
-            + (clusterLevel < ClusterLevel.largeRedisValues
-                ? "; values above max_value_bytes need `kv upgrade finish`" : "")
         // Redis also rejects a length above its own maximum, but continues the transaction. The error for such a length
         // must therefore not abort the transaction.
         if length > CommandLimits.redisMaximumStringBytes { throw CommandError(text) }
@@ -252,13 +240,6 @@ package final class Keyspace {
     func schedule(_ task: ReclaimTask) throws {
         try records.put(task.key(in: layout), task.encoded)
         earliestTaskDueAt = min(earliestTaskDueAt ?? .max, task.dueAt)
-        if isFullDiskMode, !storesTasksOnFullDisk, task.kind == .tree, task.dueAt == 0 { newTreeTasks.append(task) }
-    }
-
-    /// Returns `newTreeTasks`, and clears that list. The result includes tasks that were rolled back.
-    func takeNewTreeTasks() -> [ReclaimTask] {
-        defer { newTreeTasks = [] }
-        return newTreeTasks
     }
 
     // MARK: The root

@@ -1,8 +1,7 @@
 import KVProtocols
 
 /// Deletes the garbage records that reclaim tasks refer to, in bounded steps. Its position in the task queue is only an
-/// optimization: a new `Reclaimer` finds the same garbage again, except for `unrecordedGarbage`, whose tasks exist only
-/// in memory.
+/// optimization: a new `Reclaimer` finds the same garbage again.
 package struct Reclaimer {
     private static let recordsPerStep = 500
     private static let bytesPerStep = 2 << 20
@@ -13,8 +12,6 @@ package struct Reclaimer {
     private var lastTaskKey: Key?
     /// The key of the task in progress, and the key up to which that task's records have been deleted (`resumeAfter`).
     private var progress: (task: Key, resumeAfter: Key)?
-
-    package var unrecordedGarbage = UnrecordedGarbage()
 
     /// When the next task may be due, in milliseconds since 1970. It is valid after `step` has returned false.
     package private(set) var nextDueAt: UInt64?
@@ -33,30 +30,7 @@ package struct Reclaimer {
             self = Reclaimer()
             return false
         }
-        guard unrecordedGarbage.tasks.isEmpty else {
-            try keyspace.isFullDiskMode ? deleteUnrecorded(in: keyspace) : storeUnrecordedTasks(in: keyspace)
-            return true
-        }
-        let hasMore = try processQueue(in: keyspace)
-        // Deleting a flushed database schedules a task for each of its collections, which a full disk may be unable to
-        // store.
-        unrecordedGarbage = try UnrecordedGarbage(replacingTasksOf: keyspace)
-        return hasMore
-    }
-
-    private mutating func storeUnrecordedTasks(in keyspace: Keyspace) throws {
-        for _ in 0..<Self.recordsPerStep {
-            guard let task = unrecordedGarbage.tasks.popLast() else { return }
-            try keyspace.schedule(task)
-        }
-    }
-
-    private mutating func deleteUnrecorded(in keyspace: Keyspace) throws {
-        guard let task = unrecordedGarbage.tasks.last else { return }
-        if case .garbage = try classify(task, in: keyspace) {
-            guard try deleteRecords(of: task, at: task.key(in: keyspace.layout), in: keyspace) else { return }
-        }
-        unrecordedGarbage.tasks.removeLast()
+        return try processQueue(in: keyspace)
     }
 
     private mutating func processQueue(in keyspace: Keyspace) throws -> Bool {

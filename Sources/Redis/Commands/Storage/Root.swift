@@ -5,8 +5,7 @@ struct Root: Hashable {
     var spaceIDs = (0..<UInt64(CommandLimits.databaseCount)).map { $0 }
     /// The generation in the keys of scripts. SCRIPT FLUSH changes it.
     var scriptGeneration: UInt64 = 0
-    /// The `notify-keyspace-events` setting. It is stored only if it is not empty. Storing it requires
-    /// `ClusterLevel.keyspaceNotifications`.
+    /// The `notify-keyspace-events` setting. It is stored only if it is not empty.
     var eventClasses: EventClasses = []
 
     init() {}

@@ -7,8 +7,6 @@ package protocol ClientHost: AnyObject {
     var now: UInt64 { get }
     /// The wall-clock time in milliseconds since 1970.
     var wallMilliseconds: UInt64 { get }
-    /// The latest cluster level that the node knows of.
-    var clusterLevel: Int { get }
     /// Sends a message to the database's executor. `completion` is called once, after this method has returned.
     func call(_ message: Bytes, timeout: UInt64, completion: @escaping (ApplicationReply) -> Void)
     /// Arranges a call of `DatabaseClient.advance` within this many milliseconds, but not before this method has
@@ -25,8 +23,6 @@ package enum Failure: Hashable, Sendable {
     case diskFull
     /// The requests were not sent to another leader, because they may have caused earlier leaders to fail.
     case suspectedOfLeaderFailure
-    /// The cluster level is too low.
-    case unsupported
 }
 
 /// The result of a submission: the failure of all its requests, or their responses in order. There is at least one

@@ -12,22 +12,19 @@ package final class DatabaseClient {
         package var address: String
         /// Milliseconds after which a request without a result fails.
         package var timeout: UInt64
-        /// The maximum value length, which can rise with the cluster level.
-        package var maximumValueBytes: Int { valueLimit() }
-        /// The size above which a message is sent in parts. Parts need cluster level 9. The default is larger than any
-        /// message that a leader at level 8 can serve, so those messages are never divided.
+        package var maximumValueBytes: Int
+        /// The size above which a message is sent in parts.
         package var maximumUndividedBytes: Int = 40 << 20
-        private let valueLimit: @Sendable () -> Int
 
         package init(
             database: String, listenerID: UInt64, address: String, timeout: UInt64,
-            maximumValueBytes: @autoclosure @escaping @Sendable () -> Int
+            maximumValueBytes: Int
         ) {
             self.database = database
             self.listenerID = listenerID
             self.address = address
             self.timeout = timeout
-            valueLimit = maximumValueBytes
+            self.maximumValueBytes = maximumValueBytes
         }
     }
 
@@ -249,9 +246,6 @@ package final class DatabaseClient {
             switch event {
             case .gap: subscriptions.disconnectEventSubscribers(of: subscriptions.topics)
             case .wake(let waiter): blockedCommands.wake(waiter)
-            // Drop messages on Sentinel channels. They come from a leader of an older release, which lets clients
-            // publish to these channels.
-            case .message(let channel, _) where SentinelChannel.isReserved(channel): break
             case .message(let channel, let message): subscriptions.deliver(message, channel: channel)
             }
         }

@@ -47,7 +47,7 @@ package final class KeyCensus {
     /// - Parameter completion: called when the count has finished, or earlier if the count may take long.
     package func refresh(completion: @escaping () -> Void = {}) {
         let now: UInt64 = messageSender.host.now
-        if countInProgress == nil, now >= cachedUntil, messageSender.host.clusterLevel >= ClusterLevel.keyCensus {
+        if countInProgress == nil, now >= cachedUntil {
             countInProgress = (
                 Array(repeating: KeyStatistics(), count: CommandLimits.databaseCount), 0, CensusStep.startPosition,
                 false

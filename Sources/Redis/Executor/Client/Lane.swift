@@ -144,7 +144,7 @@ final class Lane {
         guard var current = inFlightBatch else { return }
         current.isAwaitingReply = true
         inFlightBatch = current
-        let requests = current.submissions.flatMap { $0.requestsToSend(atLevel: messageSender.host.clusterLevel) }
+        let requests = current.submissions.flatMap { $0.requestsToSend() }
         let batch = Batch(
             mode: current.mode, number: current.number, sentAt: current.sentAt,
             maximumValueBytes: messageSender.settings.maximumValueBytes,
@@ -189,15 +189,13 @@ final class Lane {
             // progress. Therefore check the original deadline, not the extended one.
             let isOverdue: Bool = current.submissions.allSatisfy { messageSender.host.now >= $0.finalDeadline }
             if isOverdue { abandon(current) } else { resendAfterUnknownOutcome(current, after: Self.fullDiskDelay) }
-        case .rejected where current.mayBeApplied, .unsupported where current.mayBeApplied:
+        case .rejected where current.mayBeApplied:
             resendAfterUnknownOutcome(current)
         case .rejected(.full) where current.mode == .writes || current.mode == .fencing:
             inFlightBatch = InFlightBatch(
                 submissions: current.submissions, number: current.number, sentAt: current.sentAt, mode: .deletes)
         case .rejected(.full):
             for submission in current.submissions { submission.finish(.failed(.diskFull)) }
-        case .unsupported:
-            for submission in current.submissions { submission.finish(.failed(.unsupported)) }
         case .rejected:
             queue.requeue(current.submissions)
             pausedUntil = messageSender.host.now + max(Self.retryDelay, timeoutPolicy.backoff(after: elapsed))
@@ -212,11 +210,9 @@ final class Lane {
     private func countLeaderLoss(_ submissions: [Submission]) {
         let wasCommitting: Bool = progress.lastSeenCommittingAt.map { $0 > attempt.startedAt } ?? false
         for submission in submissions {
-            // From the cluster level `memoryLimitedResends` on, the next leader limits the memory of a resent request.
-            // At those levels, if a submission has only simple commands, attribute the delay to its size instead of
-            // treating the leader as stuck.
-            let isDelayExplainedBySize: Bool =
-                messageSender.host.clusterLevel >= ClusterLevel.memoryLimitedResends && submission.hasOnlySimpleCommands
+            // The next leader limits the memory of a resent request. So if a submission has only simple commands,
+            // attribute the delay to its size instead of treating the leader as stuck.
+            let isDelayExplainedBySize: Bool = submission.hasOnlySimpleCommands
             submission.recordLostLeader(
                 wasStuck: attempt.isLeaderStuck && !isDelayExplainedBySize, wasCommitting: wasCommitting)
             if submission.isSuspectedOfLeaderFailure, !isForWrites {

@@ -26,9 +26,7 @@ final class LeaderProgress {
     /// Sends a probe if a request with this deadline has used a quarter of its timeout.
     func probeIfNeeded(_ deadline: UInt64, now: UInt64) {
         let timeout: UInt64 = messageSender.settings.timeout
-        guard now + timeout * 3 / 4 >= deadline, let dueAt = nextProbeAt, now >= dueAt,
-            messageSender.host.clusterLevel >= ClusterLevel.largeCommits
-        else { return }
+        guard now + timeout * 3 / 4 >= deadline, let dueAt = nextProbeAt, now >= dueAt else { return }
         nextProbeAt = nil
         messageSender.send(.probe, timeout: timeout) { [self] reply in
             let now: UInt64 = messageSender.host.now

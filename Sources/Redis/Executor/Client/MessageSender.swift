@@ -23,7 +23,6 @@ final class MessageSender {
         guard message.count > settings.maximumUndividedBytes, case .batch(let batch) = body else {
             return host.call(message, timeout: timeout, completion: completion)
         }
-        guard host.clusterLevel >= ClusterLevel.largeCommits else { return completion(.unsupported) }
         lastUploadID += 1
         let first: MessagePart = MessagePart(
             uploadID: lastUploadID, isReadBatch: batch.mode == .reads, index: 0, isLast: false, bytes: [])

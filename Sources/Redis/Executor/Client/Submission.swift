@@ -73,11 +73,11 @@ final class Submission {
 
     /// The requests to send in the next attempt. The requests of a finished, cancelled or suspected submission are
     /// replaced with empty placeholders.
-    func requestsToSend(atLevel level: @autoclosure () -> Int) -> [Request] {
+    func requestsToSend() -> [Request] {
         guard isAwaitingResult, !isSuspectedOfLeaderFailure else {
             return requests.map { _ in Request(.responded([])) }
         }
-        guard lostLeaderCount > 0, level() >= ClusterLevel.memoryLimitedResends else { return requests }
+        guard lostLeaderCount > 0 else { return requests }
         var marked = requests
         for index in marked.indices { marked[index].wasInFlightAtLeaderFailure = true }
         return marked

@@ -204,8 +204,7 @@ final class Executor {
         runningGroup = group
         if group.isConflictRetry { host.suspendExpiry(of: layout.prefix) }
         let areReadsSlow = host.areReadsSlow
-        let allowsLargeCommit: Bool =
-            host.clusterLevel >= ClusterLevel.largeCommits && !keyspace.isFullDiskMode && pendingWritesView == nil
+        let allowsLargeCommit: Bool = !keyspace.isFullDiskMode && pendingWritesView == nil
         if allowsLargeCommit { keyspace.records.limits = largeCommitLimits.raising(limits) }
         let work: () throws -> Transaction? = { [writeSetDriver, limits, largeCommitLimits] in
             // Ignore errors here: a record that cannot be prefetched fails the command that needs it.
@@ -257,7 +256,7 @@ final class Executor {
     }
 
     private func finish(_ group: GroupCommit, _ outcome: Outcome, isWrite: Bool) {
-        maintenance.recordGroupCommit(group.keyspace, after: outcome, isWrite: isWrite)
+        maintenance.recordGroupCommit(group.keyspace, isWrite: isWrite)
         var retries = Array(group.batches[group.replies.count...])
         for index in retries.indices { retries[index].isPostponed = true }
         let startedBatches = group.batches[..<group.replies.count]

@@ -65,8 +65,7 @@ final class LeaderReplica {
         records.isComparisonExempt = pendingWritesView?.isPending
         let keyspace = Keyspace(records: records, layout: layout, seed: random.next())
         keyspace.allowsBlindWrites = isComplete
-        (keyspace.clusterLevel, keyspace.pendingWriteSetID) = (host.clusterLevel, writeSetDriver.pendingWrites?.id)
-        keyspace.storesTasksOnFullDisk = host.acceptsReclaimNotesWhenFull
+        keyspace.pendingWriteSetID = writeSetDriver.pendingWrites?.id
         return View(keyspace: keyspace, source: source, pendingWritesView: pendingWritesView)
     }
 

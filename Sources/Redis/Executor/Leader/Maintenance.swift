@@ -43,9 +43,9 @@ final class Maintenance {
     }
 
     /// Records the background work that a group commit has created.
-    func recordGroupCommit(_ keyspace: Keyspace, after outcome: Outcome, isWrite: Bool) {
+    func recordGroupCommit(_ keyspace: Keyspace, isWrite: Bool) {
         reclaimSchedule.recordTasks(
-            of: keyspace, after: outcome, now: host.now, wallMilliseconds: host.wallMilliseconds)
+            of: keyspace, now: host.now, wallMilliseconds: host.wallMilliseconds)
         renewals.add(keyspace.scriptsToRenew)
         if isWrite, keyspace.records.isWritten(layout.rootKey) { restoreDetector.resetBaseline() }
     }
@@ -94,15 +94,15 @@ final class Maintenance {
 
     private func reclaim() {
         let view = replica.makeView()
-        var (reclaimer, hasMore) = (reclaimSchedule.beginStep(in: view.keyspace, now: host.now), false)
+        var (reclaimer, hasMore) = (reclaimSchedule.beginStep(now: host.now), false)
         commit(in: view) {
             hasMore = try reclaimer.step(in: view.keyspace)
         } completion: { [self] hasSucceeded, outcome in
-            if let outcome {
+            if outcome != nil {
                 reclaimSchedule.recordTasks(
-                    of: view.keyspace, after: outcome, now: host.now, wallMilliseconds: host.wallMilliseconds)
+                    of: view.keyspace, now: host.now, wallMilliseconds: host.wallMilliseconds)
             }
-            if outcome == .rejected(.full) { reclaimSchedule.retryWithDeletes(now: host.now) }
+            if outcome == .rejected(.full) { reclaimSchedule.retrySoon(now: host.now) }
             // After a failure, the advanced reclaimer is discarded, so that the step is repeated from its old position.
             if hasSucceeded {
                 reclaimSchedule.finishStep(

@@ -12,9 +12,6 @@ struct ReclaimSchedule {
     /// The minimum delay between steps. Together with the size of a step, it keeps deletes below the rate at which
     /// tombstones are purged.
     private static let minimumDelay: UInt64 = 50
-    /// The number of delete-only steps after a full disk has rejected a step. The step after them tries to write tasks
-    /// again.
-    private static let deleteOnlyStepCount = 20
 
     private var reclaimer = Reclaimer()
     private var dueAt: UInt64 = 0
@@ -24,15 +21,11 @@ struct ReclaimSchedule {
     private var newTaskDueAt = UInt64.max
     /// The earliest time at which the next step may start.
     private var pausedUntil: UInt64 = 0
-    private var remainingDeleteOnlySteps = 0
 
     func isDue(now: UInt64) -> Bool { now >= max(min(dueAt, newTaskDueAt), pausedUntil) }
 
     /// Records the tasks that a transaction may have written.
-    mutating func recordTasks(of keyspace: Keyspace, after outcome: Outcome, now: UInt64, wallMilliseconds: UInt64) {
-        // Pass the deleted collections to the reclaimer only if the transaction succeeded. After an unknown outcome, a
-        // collection may still exist and may be renamed later, so its pages must stay.
-        if case .transacted(true, _) = outcome { reclaimer.unrecordedGarbage.add(keyspace.unrecordedGarbage) }
+    mutating func recordTasks(of keyspace: Keyspace, now: UInt64, wallMilliseconds: UInt64) {
         guard let due = keyspace.earliestTaskDueAt else { return }
         newTaskDueAt = min(
             newTaskDueAt, now + min(max(due - min(due, wallMilliseconds), Self.minimumDelay), Self.idleInterval))
@@ -40,18 +33,14 @@ struct ReclaimSchedule {
 
     /// Prepares a step, and returns a copy of the reclaimer to run it with. `finishStep` adopts the copy if the step
     /// succeeds.
-    mutating func beginStep(in keyspace: Keyspace, now: UInt64) -> Reclaimer {
-        keyspace.isFullDiskMode = remainingDeleteOnlySteps > 0
-        remainingDeleteOnlySteps = max(remainingDeleteOnlySteps - 1, 0)
+    mutating func beginStep(now: UInt64) -> Reclaimer {
         (stepStartedAt, pausedUntil) = (now, now + Self.retryDelay)
         if reclaimer.isAtStart, now >= newTaskDueAt { (dueAt, newTaskDueAt) = (now, .max) }
         return reclaimer
     }
 
-    /// Switches to delete-only steps. Call this if a full disk has rejected the step.
-    mutating func retryWithDeletes(now: UInt64) {
-        (remainingDeleteOnlySteps, pausedUntil) = (Self.deleteOnlyStepCount, now + Self.minimumDelay)
-    }
+    /// Shortens the pause. Call this if a full disk has rejected the step, because its next flush may free space.
+    mutating func retrySoon(now: UInt64) { pausedUntil = now + Self.minimumDelay }
 
     /// Adopts the reclaimer's new state, and schedules the next step. Call this once the step's deletes are committed.
     mutating func finishStep(_ advanced: Reclaimer, hasMore: Bool, now: UInt64, wallMilliseconds: UInt64) {

@@ -56,15 +56,12 @@ struct RequestRunner {
         let failure: CommandError
         do {
             let response = try respond(to: request, from: listenerID, in: batch, context)
-            let garbage = try UnrecordedGarbage(replacingTasksOf: keyspace)
             let hasEffect = records.hasRequestWritten || context.hasPublished
             let needsSpace = keyspace.isFullDiskMode && storesValues
             if needsSpace, !(allowsRemovals && context.hasStoredOnlyForRemovals) { throw CommandError.diskFull }
             try checkReplySize(response, hasEffect: hasEffect)
             hasRemovals = hasRemovals || needsSpace
-            keyspace.unrecordedGarbage.add(garbage)
-            let reportsFlushes: Bool =
-                context.scriptFlushes != Flushes() && keyspace.clusterLevel >= ClusterLevel.scriptFlushes
+            let reportsFlushes: Bool = context.scriptFlushes != Flushes()
             return (reportsFlushes ? .flushed(context.scriptFlushes, response) : response, hasEffect)
         } catch let abort as CommandAbort where abort.exceedsWriteLimit && isDiskFull {
             let addsData = storesValues && !context.hasStoredOnlyForRemovals
@@ -88,7 +85,7 @@ struct RequestRunner {
 
     /// Whether the request has written more than deletes and `ReclaimNote`s.
     private var storesValues: Bool {
-        keyspace.records.hasRequestStoredValues { keyspace.storesTasksOnFullDisk && ReclaimNote.matches($0, $1) }
+        keyspace.records.hasRequestStoredValues { ReclaimNote.matches($0, $1) }
     }
 
     private func checkReplySize(_ response: Response, hasEffect: Bool) throws {

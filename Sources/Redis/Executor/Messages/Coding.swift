@@ -167,7 +167,7 @@ extension ListenerMessage {
             bytes.appendCount(batch.maximumValueBytes)
             bytes.appendCount(batch.requests.count)
             for request in batch.requests { request.write(to: &bytes) }
-            // Since cluster level 9, the indexes of the requests with `wasInFlightAtLeaderFailure` follow.
+            // The indexes of the requests with `wasInFlightAtLeaderFailure` follow.
             for (index, request) in batch.requests.enumerated() where request.wasInFlightAtLeaderFailure {
                 bytes.appendCount(index)
             }

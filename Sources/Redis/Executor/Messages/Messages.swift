@@ -69,9 +69,9 @@ struct ListenerMessage: Sendable {
     enum Body: Sendable {
         case batch(Batch)
         case poll(Poll)
-        /// Requests the executor's `Activity`. Needs `ClusterLevel.largeCommits`.
+        /// Requests the executor's `Activity`.
         case probe
-        /// A part of a long message. Needs `ClusterLevel.largeCommits`.
+        /// A part of a long message.
         case part(MessagePart)
     }
 
@@ -101,8 +101,7 @@ enum Event: Hashable, Sendable {
     /// A published message or a keyspace event. The second value is its payload.
     case message(channel: Bytes, Bytes)
 
-    /// Reports that keyspace events are missing. Waiters are numbered from 1, so a listener of an earlier release
-    /// ignores this event.
+    /// Reports that keyspace events are missing. Waiters are numbered from 1, so it wakes none.
     static let gap = Event.wake(waiter: 0)
 
     /// The event's approximate size in memory.

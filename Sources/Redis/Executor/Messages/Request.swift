@@ -73,7 +73,7 @@ package struct Request: Sendable {
     package var isWritePermitted: Bool
     /// Whether the client has turned its replies off. Only the listener uses this flag.
     package var suppressesReply = false
-    /// Whether a leader failed while this request was in flight. Needs `ClusterLevel.memoryLimitedResends`.
+    /// Whether a leader failed while this request was in flight.
     var wasInFlightAtLeaderFailure = false
     var waiter: Waiter?
     /// Where an incremental command continues: the `next` value of its previous `Response.partial`.

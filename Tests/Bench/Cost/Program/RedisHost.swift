@@ -33,7 +33,6 @@ final class RedisHost: ClientHost {
 
     var now: UInt64 { cluster.clock.monotonicMilliseconds() }
     var wallMilliseconds: UInt64 { cluster.clock.wallMilliseconds() }
-    var clusterLevel: Int { ClusterLevel.newest }
 
     func schedule(after milliseconds: UInt64) { due = min(due, now + milliseconds) }
 

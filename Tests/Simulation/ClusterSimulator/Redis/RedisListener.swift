@@ -31,7 +31,6 @@ final class RedisListener: ClientHost, @unchecked Sendable {
 
     var now: UInt64 { process.deadline(after: 0) }
     var wallMilliseconds: UInt64 { time.wallMilliseconds }
-    var clusterLevel: Int { process.core.cluster.level }
 
     func trace(_ text: String) { time.trace("\(process.name): \(text)") }
 

@@ -77,8 +77,6 @@ private final class UnreliableHost: ApplicationHost, PartitionReader {
     var wallMilliseconds: UInt64 { base.wallMilliseconds }
     var reader: any PartitionReader { self }
     var areReadsSlow: Bool { base.areReadsSlow }
-    var clusterLevel: Int { base.clusterLevel }
-    var acceptsReclaimNotesWhenFull: Bool { base.acceptsReclaimNotesWhenFull }
     var isFlushingBacklog: Bool { base.isFlushingBacklog }
     var droppedExpirationCount: UInt64 { base.droppedExpirationCount }
     var isSteppingDown: Bool { base.isSteppingDown }

@@ -258,7 +258,7 @@ extension ConsumerGroup {
     static func open(_ name: Bytes, at key: Bytes, _ context: CommandContext, errorSuffix: String = "") throws
         -> ConsumerGroup
     {
-        guard let group = try ConsumerGroup(name, of: EntryStream(forGroupsAt: key, context)) else {
+        guard let group = try ConsumerGroup(name, of: EntryStream(key, context)) else {
             throw CommandError(
                 code: "NOGROUP", "No such key '\(key.excerpt)' or consumer group '\(name.excerpt)'" + errorSuffix)
         }

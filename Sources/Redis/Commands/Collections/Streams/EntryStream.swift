@@ -25,16 +25,6 @@ final class EntryStream {
         try self.init(key, stored ?? TreeCollection(replacing: key, as: .stream, context), exists: stored != nil)
     }
 
-    /// Opens a stream for a command that needs consumer groups or the extended metadata. Throws if the stream cannot
-    /// have them yet, because they require cluster level 9.
-    convenience init(forGroupsAt key: Bytes, _ context: CommandContext) throws {
-        try self.init(key, context)
-        guard !metadata.isExtended else { return }
-        throw CommandError(
-            "consumer groups and XSETID need cluster level \(ClusterLevel.consumerGroups); upgrade all nodes and run "
-                + "`kv upgrade finish`")
-    }
-
     init(_ key: Bytes, _ collection: TreeCollection, exists: Bool = true) throws {
         self.key = key
         self.collection = collection
@@ -44,7 +34,6 @@ final class EntryStream {
             try exists
             ? collection.store.decode(collection.metadata) { try StreamMetadata(&$0, count: collection.count) }
             : StreamMetadata()
-        if keyspace.clusterLevel >= ClusterLevel.consumerGroups { metadata.isExtended = true }
     }
 
     private var tree: Tree { collection.tree() }

@@ -15,7 +15,7 @@ enum GroupManagement {
         guard subcommand != "help" else { return subcommands.help(arguments) }
         let (mayCreate, entriesRead): (Bool, Int64?) = try parseOptions(
             arguments, allowsMakeStream: subcommand == "create")
-        let stream: EntryStream = try EntryStream(forGroupsAt: arguments[2], context)
+        let stream: EntryStream = try EntryStream(arguments[2], context)
         guard stream.exists || mayCreate else {
             throw CommandError(
                 "The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the "

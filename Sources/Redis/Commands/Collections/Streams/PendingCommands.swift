@@ -6,7 +6,7 @@ enum PendingCommands {
     ]
 
     private static func acknowledge(_ arguments: [Bytes], _ context: CommandContext) throws -> Reply {
-        let stream: EntryStream = try EntryStream(forGroupsAt: arguments[1], context)
+        let stream: EntryStream = try EntryStream(arguments[1], context)
         guard let group = try ConsumerGroup(arguments[2], of: stream) else { return .count(0) }
         var acknowledged: Int = 0
         for argument in arguments[3...] {

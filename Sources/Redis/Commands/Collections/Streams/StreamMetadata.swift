@@ -2,9 +2,8 @@ import KVProtocols
 
 /// A stream's last ID and counters. They are stored in the stream's main record (its head), outside its trees.
 ///
-/// At cluster level 8, the stored form is only the last ID. The extended form continues with the largest deleted ID,
-/// the number of added entries, `lastAllocatedNumber`, and the list of destroyed groups (varints). Both formats are
-/// permanent.
+/// The stored form is the last ID, the largest deleted ID, the number of added entries, `lastAllocatedNumber`, and the
+/// list of destroyed groups (varints). A stream that was last written at cluster level 8 has only the last ID.
 struct StreamMetadata {
     /// The last generated ID. It is kept when its entry is removed, so that IDs never repeat.
     var lastID: StreamID = .min
@@ -16,13 +15,9 @@ struct StreamMetadata {
     var lastAllocatedNumber: Int = 0
     /// The numbers of destroyed groups whose items have not all been removed yet.
     var destroyedGroups: [Int] = []
-    /// Whether the metadata is stored in the extended form, which includes the counters.
-    var isExtended: Bool = false
 
     var stored: Bytes {
-        var bytes: Bytes = lastID.stored
-        guard isExtended else { return bytes }
-        bytes += maxDeletedID.stored
+        var bytes: Bytes = lastID.stored + maxDeletedID.stored
         bytes.appendVarint(UInt64(bitPattern: entriesAdded))
         bytes.appendCount(lastAllocatedNumber)
         bytes.appendCount(destroyedGroups.count)
@@ -36,8 +31,8 @@ extension StreamMetadata {
     /// - Parameter count: the stream's length. The short form has no counters, so `entriesAdded` starts at this value.
     /// - Throws: `MalformedBytes`.
     init(_ reader: inout ByteReader, count: Int) throws {
-        self.init(lastID: try StreamID(&reader), entriesAdded: Int64(count), isExtended: reader.remaining > 0)
-        guard isExtended else { return }
+        self.init(lastID: try StreamID(&reader), entriesAdded: Int64(count))
+        guard reader.remaining > 0 else { return }
         maxDeletedID = try StreamID(&reader)
         entriesAdded = Int64(bitPattern: try reader.varint())
         lastAllocatedNumber = try reader.count()
