@@ -69,8 +69,6 @@ final class LMDBEnvironment: @unchecked Sendable {
         guard let handle = created else { throw LMDBError(code: ENOMEM) }
         do throws(LMDBError) {
             try LMDBError.check(mdb_env_set_mapsize(handle, mapSize))
-            // Allows one named database, which the legacy storage format used for metadata.
-            try LMDBError.check(mdb_env_set_maxdbs(handle, 1))
             // Default sync mode: no MDB_NOSYNC, MDB_NOMETASYNC or MDB_WRITEMAP. MDB_NOTLS ties a read transaction to
             // its object instead of to a thread, so that a pool can hold it.
             try LMDBGuard.open(handle, path: path, flags: MDB_NOTLS)

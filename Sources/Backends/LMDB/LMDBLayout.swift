@@ -89,8 +89,7 @@ enum LMDBLayout {
         ]
     }
 
-    /// The part of a metadata key that the checksum covers: everything after `metadataKeyPrefix`. The prefix is
-    /// excluded because keys in the legacy storage format did not have it.
+    /// The part of a metadata key that the checksum covers: everything after `metadataKeyPrefix`.
     private static func checksummedPart(_ key: [UInt8]) -> [UInt8] { Array(key.dropFirst(metadataKeyPrefix.count)) }
 
     static func encodeMetadata(_ value: [UInt8], key: [UInt8]) -> [UInt8] {

@@ -47,9 +47,6 @@ final class LMDBPageCheck {
     private var leafPages: UInt64 = 0
     private var overflowPages: UInt64 = 0
     private var entries: UInt64 = 0
-    /// The subtrees that remain to be checked. Only databases in the legacy storage format have entries that refer to
-    /// subtrees.
-    private var pendingSubtrees: [LMDBTree] = []
 
     /// Checks the latest committed state of an open environment that has no writer.
     /// - Throws: `.inconsistentPages` if the pages are inconsistent. If a disk block is unreadable and the file lacks
@@ -107,7 +104,6 @@ final class LMDBPageCheck {
         try require(Int32(freeList.flags) & (MDB_DUPSORT | MDB_INTEGERKEY) == MDB_INTEGERKEY)
         try check(main, .bytes)
         try check(freeList, .numbers)
-        while let tree = pendingSubtrees.popLast() { try check(tree, .bytes) }
         guard (storedPageCount..<pageCount).allSatisfy(isVisited) else { throw .truncated }
     }
 
@@ -173,9 +169,7 @@ final class LMDBPageCheck {
             firstOverflowPage = first
         }
         if order == .numbers { return try checkFreeListEntry(try readWords(of: node, at: firstOverflowPage)) }
-        guard node.isTree else { return }
-        try require(firstOverflowPage == nil && node.value.count == LMDBTree.length)
-        pendingSubtrees.append(LMDBTree(node.value))
+        try require(!node.isTree)
     }
 
     /// Returns the page count from the overflow header, because LMDB frees that many pages. The count may be more than
