@@ -140,7 +140,6 @@ extension Node {
         if let map = reply.map,
             let identity = await performOnCore({ self.heartbeatExchange.install(map, in: $0) }) ?? nil
         {
-            adopt(level: map.level)
             systemAccess.updatePeers(from: map, excluding: reply.node)
             if identity.incarnation != report.identity?.incarnation { network.update(identity: identity) }
         }

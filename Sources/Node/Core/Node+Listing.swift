@@ -14,8 +14,6 @@ extension Node: KeyCounter {
         if request.localOnly {
             return await core.listLocally(request) ?? .unavailable(partitionCount: settings.partitions)
         }
-        var request: ListRequest = request
-        if level < ClusterLevel.trimmedListings { request.trimming = ListTrimming() }
         return await listings.run(request) {
             await listAtLeaders(request, deadline: Clocks.monotonicMilliseconds() + Self.peerRequestTimeoutMilliseconds)
         }

@@ -6,7 +6,6 @@ import Synchronization
 
 extension Node: NodeService {
     public var name: String { settings.name }
-    public var level: Int { knownLevel.load(ordering: .relaxed) }
     public var maximumValueLength: Int { settings.maximumValueLength }
     public var hasOnePartition: Bool { settings.partitions == 1 }
 

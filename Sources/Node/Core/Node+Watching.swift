@@ -50,7 +50,7 @@ extension Node {
     /// from this node or a peer. Returns `nil` if no node has the checkpoint, which resets the watch.
     private func expandCursor(_ cursor: WatchCursor) async -> WatchCursor? {
         guard let id = cursor.checkpoint else { return cursor }
-        guard level >= ClusterLevel.watchContinuity, let coreStatus = await core.report(),
+        guard let coreStatus = await core.report(),
             let me = coreStatus.identity?.node
         else { return nil }
         let deadline = Clocks.monotonicMilliseconds() + Self.checkpointLookupMilliseconds

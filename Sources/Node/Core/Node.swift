@@ -30,8 +30,6 @@ public final class Node: Sendable {
     let createdAt: UInt64 = Clocks.monotonicMilliseconds()
     let latencyWindow = Mutex(LatencyWindow())
     let systemAccess: SystemPartitionAccess
-    /// The cluster level (see `ClusterLevel`) in the newest cluster map.
-    let knownLevel = Atomic(ClusterLevel.oldest)
 
     /// Opens the storage in the data directory and starts the core. The directory must belong to this node and cluster.
     /// - Parameters:
@@ -74,7 +72,6 @@ public final class Node: Sendable {
         let statusBoard = SystemStatusBoard(map: stored.map, clock: .system)
         systemAccess = SystemPartitionAccess(core: core, statusBoard: statusBoard, network: network)
         if let map = stored.map {
-            adopt(level: map.level)
             systemAccess.updatePeers(from: map, excluding: stored.identity.node)
         }
         core.start { [heartbeatTimer, watchInbox] in
@@ -84,12 +81,6 @@ public final class Node: Sendable {
                 statusBoard: statusBoard, applicationMailbox: core.run, watchInbox: watchInbox,
                 requestHeartbeat: { heartbeatTimer.wakeEarly() })
         }
-    }
-
-    /// Records the cluster level of a new map, and passes it to the peer links.
-    func adopt(level: Int) {
-        knownLevel.store(level, ordering: .relaxed)
-        network.update(level: level)
     }
 
     /// Serves until the surrounding task is cancelled, then stops cleanly: other replicas take over the node's

@@ -6,8 +6,6 @@ public import KVReplication
 public protocol NodeService: BackupSource {
     /// The node's name in the configuration.
     var name: String { get }
-    /// The cluster level, as far as this node knows: see `ClusterLevel`.
-    var level: Int { get }
     /// The maximum length in bytes of a value that a client may write.
     var maximumValueLength: Int { get }
     /// Whether the cluster has only one partition, which then holds all keys.
@@ -134,8 +132,7 @@ public struct ListRequest: Hashable, Sendable {
     }
 }
 
-/// A node whose `list` supports `ListTrimming.countsOnly` and `ListRequest.partitionRange`, from the cluster level
-/// `ClusterLevel.trimmedListings` on.
+/// A node whose `list` supports `ListTrimming.countsOnly` and `ListRequest.partitionRange`.
 package protocol KeyCounter: NodeService {
     var partitionCount: Int { get }
 }

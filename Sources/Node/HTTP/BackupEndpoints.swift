@@ -12,17 +12,19 @@ internal import NIOCore
 struct BackupEndpoints {
     let service: KeyService
 
-    /// `GET /backup` returns the number of partitions, the cluster level, whether that level supports backups, and
+    /// `GET /backup` returns the number of partitions, the cluster level of the data, and
     /// whether the client may call `POST /restore/floor`.
     func describe(_ request: RequestContext) async throws -> Response {
         try request.requireMethod(.get, .head)
         _ = try parameters(of: request, known: [])
         let map = try await service.backups.clusterMap()
+        // During a migration, nodes write the newest formats before the map's level is raised.
         return try JSON.response(
             BackupSupport(
                 partitions: map.partitions.count,
-                isAvailable: map.level >= ClusterLevel.backups,
-                mayRaiseVersions: service.backups.mayRaiseVersions(request.grant), level: map.level))
+                isAvailable: true,
+                mayRaiseVersions: service.backups.mayRaiseVersions(request.grant),
+                level: max(map.level, ClusterLevel.oldestRunning)))
     }
 
     /// `GET /backup/page` returns the next page of a partition's point-in-time scan.

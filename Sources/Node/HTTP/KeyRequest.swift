@@ -26,9 +26,6 @@ struct KeyRequest {
     let timeout: Int
     /// Whether the client requested a local read, which uses only this node's replica and may be stale.
     let isLocal: Bool
-    /// Whether a value's JSON representation has a different ETag from its raw representation. `false` until the
-    /// cluster level guarantees that all nodes understand such tags.
-    let jsonFormHasOwnETag: Bool
     /// Whether the response to a write reports when each replica stored the write.
     let isTraced: Bool
     /// The expiry time that a put specifies instead of a TTL, in milliseconds since 1970.
@@ -63,7 +60,6 @@ struct KeyRequest {
             orIn: &queryText)
         // `KeyService` also checks the permission for the key, but only after the body has been read.
         do { try head.grant.require(covering: key.bytes) } catch { throw .forbidden(error.message) }
-        jsonFormHasOwnETag = service.level >= ClusterLevel.formTags
         if let simpleTimeout = KeyRequest.simpleQueryTimeout(in: queryText) {
             timeout = simpleTimeout
             isLocal = false

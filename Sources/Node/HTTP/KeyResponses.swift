@@ -46,10 +46,9 @@ extension KeyRequest {
             accept.map { $0 != "*/*" && ($0 == rawMediaType || AcceptList($0).explicitlyAccepts(rawMediaType)) }
             ?? false
         var response = PreparedResponse(.ok, version: record.version, leader: leader)
-        response.isJSONForm = !isRaw && jsonFormHasOwnETag
+        response.isJSONForm = !isRaw
         response.variesByAccept = true
-        let form: EntityTags.Form? = jsonFormHasOwnETag ? (isRaw ? .raw : .json) : nil
-        if let tags = ifNoneMatch, try EntityTags(tags, only: form).matchesWeakly(record.version) {
+        if let tags = ifNoneMatch, try EntityTags(tags, only: isRaw ? .raw : .json).matchesWeakly(record.version) {
             response.status = .notModified
             return response
         }

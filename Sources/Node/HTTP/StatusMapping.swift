@@ -174,7 +174,7 @@ extension Problem {
         case .notAMember: self.init(.notFound, code, detail + "; the controller's /map?key= lists the replicas")
         case .valueTooLarge, .transactionTooLarge: self.init(.contentTooLarge, code, detail, outcome: .notApplied)
         case .noPartition: self.init(.serviceUnavailable, code, detail, headers: [.retryAfter: "1"])
-        case .upgradeUnfinished, .overloaded, .tooManyStreams, .notReady, .noMap, .damaged, .storageFailed:
+        case .overloaded, .tooManyStreams, .notReady, .noMap, .damaged, .storageFailed:
             self = .serviceUnavailable(code, detail)
         case .diskFull: self.init(.insufficientStorage, code, detail, outcome: .notApplied)
         }

@@ -29,9 +29,7 @@ struct WatchEndpoint {
         let query = try QueryParameters(request.query, allowed: ["prefix", "key", "values", "heartbeat"])
         let heartbeatInterval: Duration = .seconds(
             try query.integer("heartbeat", in: ServiceLimits.heartbeatIntervalRange) ?? 1)
-        // With `progress=true`, `reset` and `heartbeat` events also state whether the watch is behind. This option is a
-        // parameter of the `Accept` header, because older servers ignore unknown parameters there, whereas they would
-        // reject an unknown query parameter.
+        // With `progress=true`, `reset` and `heartbeat` events also state whether the watch is behind.
         let reportsProgress: Bool = request.headers[.accept]?.contains("progress=true") == true
         let watch = try WatchEndpoint.parse(request, query)
         let admittedWatch = try await service.watch(watch, as: request.grant, isStillGranted: request.isStillGranted)

@@ -12,8 +12,7 @@ public struct BackupCursor: Hashable, Sendable {
         self.offset = offset
     }
 
-    /// The cursor that starts a scan for a client with write permission. A leader of an older release takes a start
-    /// cursor for a position in an existing scan. It replies `.lost`, because no scan has the ID `.zero`.
+    /// The cursor that starts a scan for a client with write permission. No scan has the ID `.zero`.
     package static let startForWriter = BackupCursor(scan: .zero, offset: 0)
 
     /// The cursor that starts a scan for a read-only token. It is like `startForWriter`, but its offset is a nonzero

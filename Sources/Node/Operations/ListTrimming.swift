@@ -1,7 +1,7 @@
 public import KVProtocols
 
 /// The parts of a listing that the client will not receive, and that a leader therefore need not read or send. The
-/// default value trims nothing. Since cluster level 11.
+/// default value trims nothing.
 public struct ListTrimming: Hashable, Sendable {
     /// Unless this is empty, each group (see `Key.group`) is represented by its first live key, without a value.
     public var delimiter: [UInt8] = []

@@ -20,8 +20,7 @@ public enum Operation: Hashable, Sendable {
     /// 10 Mbit/s.
     package static let minimumBytesPerMillisecond = 500
 
-    /// A special `expiresAt` for a put, which keeps the expiry of the replaced value, if any. Requires cluster level
-    /// 10.
+    /// A special `expiresAt` for a put, which keeps the expiry of the replaced value, if any.
     @inlinable public static var keptExpiry: UInt64 { .max }
 
     /// Whether the operation may change data. If so, a lost response makes its outcome unknown.
@@ -67,7 +66,7 @@ public enum Condition: Hashable, Sendable {
     /// The key has a value with one of these versions (`If-Match: "…"`).
     case version([Version])
     /// The key has a value with this version. Unlike with `.version`, watchers are not notified of a put that leaves
-    /// the value unchanged. Requires cluster level 10.
+    /// the value unchanged.
     case renewal(Version)
 }
 

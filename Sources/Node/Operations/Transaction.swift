@@ -43,8 +43,7 @@ public struct Transaction: Hashable, Sendable {
     /// The keys on which the outcome depends. The rest of `keys` are only overwritten.
     package let inputKeys: [Key]
     /// An optional limit for the values that the gets return, in bytes. It is stricter than `maximumReadBytes` and also
-    /// applies to a single value. The sender sets it to the memory that the sender has reserved for the response. Must
-    /// be `nil` below `ClusterLevel.transactionLimits`.
+    /// applies to a single value. The sender sets it to the memory that the sender has reserved for the response.
     public var readLimit: UInt32?
     /// Whether the puts only rewrite records from which an application has removed data, so that a full disk may accept
     /// them. This flag is never sent to another node.

@@ -8,7 +8,7 @@ public enum PeerMessage: Sendable {
     /// A request from one node to another, outside the state machines. It gets one reply with the same ID, or none.
     case request(id: UInt64, PeerRequest)
     case reply(id: UInt64, PeerReply)
-    /// A message for detecting a rolled-back data directory. Since cluster level 8.
+    /// A message for detecting a rolled-back data directory.
     case journal(JournalMessage)
 }
 
@@ -54,24 +54,23 @@ public enum PeerRequest: Hashable, Sendable {
     /// timeout is the remainder of the client's timeout.
     case operation(PartitionID, Operation, timeoutMilliseconds: UInt32)
     /// Requests that the recipient forward the operation to the leader, because the sender has no link to the leader.
-    /// Since cluster level 6.
     case detour(PartitionID, Operation, timeoutMilliseconds: UInt32)
     /// Lists the keys of these partitions, which the recipient leads: at most `limit` keys, in ascending order across
     /// all the partitions.
     case list([PartitionID], prefix: [UInt8], after: Key?, limit: UInt32, values: Bool, ListTrimming = .init())
-    /// Stores a watch checkpoint. There is no reply. Since cluster level 8.
+    /// Stores a watch checkpoint. There is no reply.
     case saveCursor(checkpoint: UInt64, [UInt8])
-    /// Requests a watch checkpoint. Since cluster level 8.
+    /// Requests a watch checkpoint.
     case cursor(checkpoint: UInt64)
     /// Requests the record that the recipient's local replica has for this key.
     case replica(PartitionID, Key)
-    /// Continues a point-in-time scan of a partition that the recipient leads. Since cluster level 8.
+    /// Continues a point-in-time scan of a partition that the recipient leads.
     case backup(PartitionID, BackupRequest)
     /// Raises the leader's ballot counter, and with it the versions of later writes. The outcome is `.barrierPassed`
-    /// once the counter has reached the given value. Since cluster level 8.
+    /// once the counter has reached the given value.
     case versionFloor(PartitionID, UInt64)
     /// An opaque request to the application (such as the Redis server) on the leader of a partition. With `mayRelay`, a
-    /// recipient that is not the leader forwards the request. Since cluster level 8.
+    /// recipient that is not the leader forwards the request.
     case application(PartitionID, [UInt8], mayRelay: Bool)
     /// Requests the changes in these partitions, which the recipient leads, to keys that begin with `prefix`. The reply
     /// is sent when there are changes, or after `waitMilliseconds` at the latest.

@@ -15,9 +15,6 @@ public protocol PeerTransport: PeerLinks {
     /// Replaces the list of peers, which may include the node itself.
     func update(peers: [PeerAddress])
 
-    /// Applies the cluster level to new connections.
-    func update(level: Int)
-
     /// Reconnects to every peer under a new identity.
     func update(identity: NodeIdentity)
 

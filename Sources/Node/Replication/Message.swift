@@ -114,14 +114,6 @@ extension Message {
         default: nil
         }
     }
-
-    /// The partition's membership, if the message carries one.
-    public var membership: Membership? {
-        switch self {
-        case .preVote(let membership, _), .prepare(let membership, _), .install(let membership): membership
-        default: nil
-        }
-    }
 }
 
 /// The reason why a message was rejected, and the state of the rejecting member.

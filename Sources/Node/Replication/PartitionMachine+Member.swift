@@ -255,10 +255,9 @@ extension PartitionMachine {
             .promised(replica.digestAtPromise(store: turn.store), turn.store.register), to: from, header)
         if let register = turn.store.register.value, register.isLarge {
             // The promise contains a large transaction record, so it may be slow to arrive. This small message
-            // overtakes it, and makes the candidate keep waiting. Older releases ignore this message.
+            // overtakes it, and makes the candidate keep waiting.
             turn.send(.preVoteGranted, to: from, header)
         }
-        guard transfersChangeLogs else { return }
         turn.sendWhenDurable(replica.logTransfer.predecessorMessage(under: replica.state.membership), to: from, header)
     }
 

@@ -38,18 +38,10 @@ public struct PartitionMachine: Sendable {
     /// an expired key uncommitted.
     package private(set) var lastEndedLeadership: EndedLeadership?
 
-    /// Whether this node, when it leads, has a second replica confirm the versions of the records that it reads. All
-    /// members must understand the `verify` message.
+    /// Whether this node, when it leads, has a second replica confirm the versions of the records that it reads.
     public var verifiesReads: Bool {
         get { replica.verifiesReads }
         set { replica.verifiesReads = newValue }
-    }
-
-    /// Whether this node, when it leads, has its followers store a committed transaction's writes with one `apply`
-    /// message instead of an `accept` for each write. All members must understand `apply`.
-    public var sendsApply: Bool {
-        get { replica.sendsApply }
-        set { replica.sendsApply = newValue }
     }
 
     /// The nodes whose disks are full. A leader does not transfer leadership to them. The leader rejects queued writes
@@ -58,13 +50,6 @@ public struct PartitionMachine: Sendable {
     package var fullNodes: [NodeID] {
         get { replica.fullNodes }
         set { replica.fullNodes = newValue }
-    }
-
-    /// Whether change logs, which serve watches, pass from one leader to the next. All members must understand the
-    /// `predecessor` message.
-    public var transfersChangeLogs: Bool {
-        get { replica.logTransfer.isEnabled }
-        set { replica.logTransfer.isEnabled = newValue }
     }
 
     /// Creates a machine from the state in `store`.

@@ -22,8 +22,6 @@ struct ReplicaState: Sendable {
     var backups = BackupScans()
     /// Whether this node, when it leads, has a second replica confirm versions.
     var verifiesReads = false
-    /// Whether this node, when it leads, may send `Message.apply`.
-    var sendsApply: Bool = false
     /// The number of `VersionClaim`s whose versions differed from this replica's although the digests agreed.
     var claimMismatchCount: UInt64 = 0
     /// The peers whose connection closed, in ascending order.

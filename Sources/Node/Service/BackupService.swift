@@ -57,14 +57,11 @@ package final class BackupService: Sendable {
 
     private func read(_ partition: PartitionID, _ request: BackupRequest, as grant: Grant) async -> BackupReply {
         // A start cursor begins a new scan and sets its priority, so only this service may create one, never the
-        // client. A leader of an older release responds to a start cursor with `.lost`. The request is then sent again
-        // without a cursor.
+        // client.
         guard request.cursor?.isStart != true else { return BackupReply(.lost) }
+        var request = request
         if request.cursor == nil {
-            var start = request
-            start.cursor = grant.rights >= .write ? .startForWriter : .startForReader(token: grant.name)
-            let reply = await node.backUp(partition, start)
-            if reply.state != .lost { return reply }
+            request.cursor = grant.rights >= .write ? .startForWriter : .startForReader(token: grant.name)
         }
         return await node.backUp(partition, request)
     }
@@ -85,12 +82,6 @@ package final class BackupService: Sendable {
 
     private func validatedPartition(_ partition: Int) async throws(ServiceError) -> PartitionID {
         let map = try await clusterMap()
-        guard map.level >= ClusterLevel.backups else {
-            throw ServiceError(
-                .upgradeUnfinished,
-                "this request needs cluster level \(ClusterLevel.backups); upgrade all nodes and run `kv upgrade finish`"
-            )
-        }
         guard map.partitions.indices.contains(partition) else {
             throw ServiceError(.badParameter, "the partition must be from 0 to \(map.partitions.count - 1)")
         }

@@ -4,8 +4,8 @@ internal import KVProtocols
 
 /// The keys from `start` up to, but not including, `end`, in byte order.
 ///
-/// The node that receives the client's request applies the range to the pages of keys that the leaders return, because
-/// older leaders do not support `ListTrimming.end`.
+/// The service applies the range to the pages of keys that the node returns, because a
+/// `NodeService` may ignore `ListTrimming.end`.
 package struct KeyRange: Sendable {
     package static let all = KeyRange(keyBeforeStart: nil, end: nil)
 

@@ -56,8 +56,6 @@ public final class KeyService: Sendable {
         watchLimit = StreamLimit(maximumWatches)
     }
 
-    /// The cluster level, as far as this node knows.
-    package var level: Int { node.level }
     package var valueLimits: ValueLimits { rules.valueLimits }
 
     /// The node's status, including the front ends' metrics. It needs no grant, because readiness probes have none.

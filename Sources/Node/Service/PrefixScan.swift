@@ -35,8 +35,6 @@ package struct PrefixProgress: Hashable, Sendable {
 
 /// Counts or deletes the keys with a prefix, page by page, for a fraction of the request's timeout.
 struct PrefixScan: Sendable {
-    /// The position before the first page that was incomplete, and the error for that page.
-    private typealias IncompletePage = (after: Key?, error: ServiceError)
 
     /// The approximate limit on deletes in flight, for all scans together. A scan computes its share once per page.
     private static let concurrency = 256
@@ -77,25 +75,13 @@ struct PrefixScan: Sendable {
         PrefixProgress, failure: Outcome?
     ) {
         let isFresh: Bool = start == PrefixProgress()
-        if !deletes, isFresh || start.partition != nil, node.level >= ClusterLevel.trimmedListings,
-            let counter = node as? any KeyCounter
-        {
+        if !deletes, isFresh || start.partition != nil, let counter = node as? any KeyCounter {
             return (try await count(from: start, at: counter), nil)
         }
         guard start.partition == nil else {
-            throw deletes
-                ? ServiceError(.badParameter, "the cursor belongs to a count; start the delete without a cursor")
-                : ServiceError(.noMap, "this node has not learned of the cluster's upgrade yet; retry later")
+            throw ServiceError(.badParameter, "the cursor belongs to a count; start the delete without a cursor")
         }
-        var firstIncomplete: IncompletePage?
-        var (progress, failure) = try await runPasses(from: start, deletes: deletes, firstIncomplete: &firstIncomplete)
-        guard let firstIncomplete, node.level < ClusterLevel.prefixPasses else { return (progress, failure) }
-        // The client's next request may reach an older node, which does not support passes. So return progress for a
-        // single pass. If the first pass is unfinished, that progress ends before the first incomplete page.
-        if progress.pass == .freeingSpace { progress.after = firstIncomplete.after }
-        progress.pass = .single
-        guard progress != start || failure != nil else { throw firstIncomplete.error }
-        return (progress, failure)
+        return try await runPasses(from: start, deletes: deletes)
     }
 
     /// Has the leaders count, so that no keys pass between nodes. Their counts can only be added if each of them
@@ -133,9 +119,10 @@ struct PrefixScan: Sendable {
     }
 
     private func runPasses(
-        from start: PrefixProgress, deletes: Bool, firstIncomplete: inout IncompletePage?
+        from start: PrefixProgress, deletes: Bool
     ) async throws(ServiceError) -> (PrefixProgress, failure: Outcome?) {
         var progress = start
+        var beforeFirstIncompletePage: Key?
         var hasAdvanced: Bool { progress.count > 0 || progress.after != start.after }
         repeat {
             var request = ListRequest(
@@ -148,7 +135,7 @@ struct PrefixScan: Sendable {
                     if hasAdvanced { break }
                     throw Self.unavailableError(page)
                 }
-                if progress.pass == .single { firstIncomplete = (progress.after, Self.unavailableError(page)) }
+                if progress.pass == .single { beforeFirstIncompletePage = progress.after }
                 progress.pass = .freeingSpace
             }
             let countBefore = progress.count
@@ -163,7 +150,7 @@ struct PrefixScan: Sendable {
             progress.after = page.resumeAfter
             guard page.resumeAfter == nil else { continue }
             if progress.pass == .freeingSpace {
-                (progress.pass, progress.after) = (.final, firstIncomplete?.after)
+                (progress.pass, progress.after) = (.final, beforeFirstIncompletePage)
             } else {
                 progress.isComplete = true
             }

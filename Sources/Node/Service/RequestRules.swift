@@ -4,7 +4,7 @@ internal import KVOperations
 internal import KVProtocols
 internal import KVSecurity
 
-/// Checks requests against permissions, limits and the cluster level, in that order.
+/// Checks requests against permissions and limits, in that order.
 final class RequestRules: Sendable {
     /// How far the clock may step back between computing an expiry and checking it, in milliseconds.
     private static let clockToleranceMilliseconds: UInt64 = 3_600_000
@@ -96,7 +96,6 @@ final class RequestRules: Sendable {
                 "the transaction is too large: its values total \(bytes) bytes, and the limit is "
                     + "\(ServiceLimits.maximumTransactionValueBytes)")
         }
-        try require(level: ClusterLevel.transactions, "transactions are not available")
         for operation in operations { try checkLimits(operation) }
     }
 
@@ -144,15 +143,10 @@ final class RequestRules: Sendable {
             if key.isProbe, expiresAt == 0 || expiresAt > now() + Self.maximumProbeTTLMilliseconds {
                 throw Self.reservedPrefixError
             }
-            if expiresAt == Operation.keptExpiry {
-                try require(level: ClusterLevel.keepTTL, "keep_ttl is not available in batches and transactions")
-            } else if expiresAt != 0 {
-                try checkExpiry(expiresAt)
-            }
+            if expiresAt != 0, expiresAt != Operation.keptExpiry { try checkExpiry(expiresAt) }
         case .increment(let key, _, _) where key.isProbe: throw Self.reservedPrefixError
         case .increment(_, _, let expiresAt) where expiresAt != 0:
             try checkExpiry(expiresAt)
-            try require(level: ClusterLevel.expiringIncrements, "an increment cannot have a ttl")
         case .get, .delete, .increment, .transaction, .barrier: break
         }
     }
@@ -197,13 +191,5 @@ final class RequestRules: Sendable {
     private func require(_ number: Int, in range: ClosedRange<Int>, _ name: StaticString) throws(ServiceError) {
         guard !range.contains(number) else { return }
         throw ServiceError(.badParameter, "\(name) must be from \(range.lowerBound) to \(range.upperBound)")
-    }
-
-    /// Throws `.upgradeUnfinished`, with a message that starts with `failure`, if the cluster is below `level`.
-    private func require(level: Int, _ failure: StaticString) throws(ServiceError) {
-        guard node.level < level else { return }
-        throw ServiceError(
-            .upgradeUnfinished,
-            "\(failure) until the cluster upgrade is finished; `kv upgrade` lists the remaining steps")
     }
 }

@@ -12,7 +12,6 @@ public struct ServiceError: Error, Hashable, Sendable {
         case differentSlots = "different_slots"
         case valueTooLarge = "value_too_large"
         case transactionTooLarge = "transaction_too_large"
-        case upgradeUnfinished = "upgrade_unfinished"
         case overloaded
         case tooManyStreams = "too_many_streams"
         case notReady = "not_ready"

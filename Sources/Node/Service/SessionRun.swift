@@ -64,9 +64,7 @@ struct SessionRun: Sendable {
             return await withRecord(key, matching: receipt) { value, version in
                 let renewed: SessionReceipt = receipt.renewed(until: expiresAt)
                 guard renewed != receipt else { return .stored(receipt, version) }
-                let condition: Condition =
-                    node.level >= ClusterLevel.silentRenewals ? .renewal(version) : .version([version])
-                return await write(.put(key, value: value, expiresAt: renewed.expiresAt, condition)) {
+                return await write(.put(key, value: value, expiresAt: renewed.expiresAt, .renewal(version))) {
                     .stored(renewed, $0)
                 }
             }

@@ -28,12 +28,7 @@ struct TransactionRun: Sendable {
         let operation = Operation.transaction(transaction)
         let isWrite = operation.isWrite
         if isWrite, !(transaction.then.allSatisfy(\.isWrite) && transaction.otherwise.allSatisfy(\.isWrite)) {
-            if node.level >= ClusterLevel.transactionLimits {
-                return attempt(Self.readLimits[...], timeout: timeout)
-            }
-            // Older nodes cannot parse a read limit, so nothing is reserved in advance, and the response counts against
-            // the budget only once it has arrived.
-            if !lease.hasSpace() { return finish(.rejected(.overloaded)) }
+            return attempt(Self.readLimits[...], timeout: timeout)
         }
         node.submit(operation, timeoutMilliseconds: timeout) { result in
             finish(

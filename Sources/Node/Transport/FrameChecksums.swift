@@ -1,7 +1,7 @@
 internal import KVProtocols
 package import NIOCore
 
-/// The checksums of one direction of a connection without TLS, since cluster level 11. TCP's own checksum is weak, and
+/// The checksums of one direction of a connection without TLS. TCP's own checksum is weak, and
 /// a flipped bit in a ballot or a vote could lose a write. Each frame is preceded by a *checksum frame*:
 ///
 ///     0  length u32, always 9   4  kind u8   5  length of the next frame u32   9  CRC32C of its kind and content u32

@@ -59,11 +59,10 @@ struct KeepAlive {
 
     /// Returns the action to take now.
     /// - Parameters:
-    ///   - mayIdle: whether all nodes support idle pings.
     ///   - isIdlePingTick: whether this is the tick in which the node pings on all idle connections that it dialed.
     ///     There is one such tick per `idleDialerPingInterval`, because pings cost less CPU time when they are sent
     ///     together.
-    mutating func tick(now: NIODeadline, _ intervals: Intervals, mayIdle: Bool, isIdlePingTick: Bool) -> Action {
+    mutating func tick(now: NIODeadline, _ intervals: Intervals, isIdlePingTick: Bool) -> Action {
         if hasReceived { receivedAt = now }
         if hasSent { sentAt = now }
         if hasCarriedMessages { carriedMessagesAt = now }
@@ -74,7 +73,7 @@ struct KeepAlive {
             // The peer must announce its idleness again, so that a message on a dead connection leads to a timeout.
             if wasIdle, !isIdle { (receivedAt, isPeerIdle) = (now, false) }
         } else {
-            isIdle = mayIdle && now - carriedMessagesAt >= intervals.acceptorIdleAfter
+            isIdle = now - carriedMessagesAt >= intervals.acceptorIdleAfter
         }
         if now - receivedAt >= (isDialer && isIdle ? intervals.idleTimeout : intervals.timeout) { return .close }
         if isIdle, !isDialer {
@@ -82,7 +81,7 @@ struct KeepAlive {
         }
         // Repeat the large pings, which detect a wrong MTU. A route can change while a connection is open, and small
         // messages would not reveal that the new route has a wrong MTU.
-        if isDialer, mayIdle, isIdlePingTick, now - largePingsSentAt >= intervals.largePingInterval {
+        if isDialer, isIdlePingTick, now - largePingsSentAt >= intervals.largePingInterval {
             largePingsSentAt = now
             return .largePings
         }

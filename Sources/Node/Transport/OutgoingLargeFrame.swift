@@ -5,8 +5,6 @@ internal import NIOCore
 /// own, so that other messages can be sent in between.
 ///
 ///     0  length of the whole content u32   4  offset of this part u32   8 the part
-///
-/// Since cluster level 6 (`ClusterLevel.pieces`).
 struct PeerPiece {
     static let headerLength = 8
     /// The maximum number of content bytes in a piece. Sending them takes a tenth of a second at 10 Mbit/s.
@@ -42,36 +40,27 @@ struct PeerPiece {
     }
 }
 
-/// A large frame that is sent in *parts*: consecutive ranges of its bytes. Each part is wrapped in a `PeerPiece`,
-/// unless the frame is uninterruptible.
+/// A large frame that is sent in *parts*: consecutive ranges of its bytes. Each part is wrapped in a `PeerPiece`.
 struct OutgoingLargeFrame {
-    /// If `true`, the parts form one ordinary frame, and all other messages wait until it has been sent. If `false`,
-    /// the parts are sent as pieces, which requires cluster level 6.
-    let isUninterruptible: Bool
     private let totalBytes: Int
     private var unsentBytes: ByteBuffer
 
     /// - Parameter frame: a frame of messages, including its prefix.
-    init(_ frame: ByteBuffer, isUninterruptible: Bool) {
-        self.isUninterruptible = isUninterruptible
+    init(_ frame: ByteBuffer) {
         unsentBytes = frame
-        if !isUninterruptible { unsentBytes.moveReaderIndex(forwardBy: PeerCodec.prefixLength) }
+        unsentBytes.moveReaderIndex(forwardBy: PeerCodec.prefixLength)
         totalBytes = unsentBytes.readableBytes
     }
 
     var isFinished: Bool { unsentBytes.readableBytes == 0 }
 
-    /// Takes the next part of the frame, and returns the buffers to write for it, in order.
-    mutating func takeNextPart(allocator: ByteBufferAllocator) -> [ByteBuffer] {
+    /// Takes the next part of the frame; `nil` if the frame is finished.
+    mutating func takeNextPiece() -> PeerPiece? {
         let offset = totalBytes - unsentBytes.readableBytes
-        guard let part = unsentBytes.readSlice(length: min(PeerPiece.maximumPartBytes, unsentBytes.readableBytes)),
-            part.readableBytes > 0
-        else {
-            return []
-        }
-        return isUninterruptible
-            ? [part]
-            : [PeerPiece(totalBytes: totalBytes, offset: offset, part: part).encodeHeader(allocator: allocator), part]
+        guard !isFinished,
+            let part = unsentBytes.readSlice(length: min(PeerPiece.maximumPartBytes, unsentBytes.readableBytes))
+        else { return nil }
+        return PeerPiece(totalBytes: totalBytes, offset: offset, part: part)
     }
 }
 

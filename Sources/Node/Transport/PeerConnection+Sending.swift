@@ -4,8 +4,7 @@ internal import KVProtocols
 internal import NIOCore
 
 /// The sending side: small messages share frames. A large message is written in *parts*. Each part is sent as a
-/// `PeerPiece`, so that frames of small messages can be interleaved with the parts, unless the cluster level is too low
-/// for pieces.
+/// `PeerPiece`, so that frames of small messages can be interleaved with the parts.
 extension PeerConnection {
     struct SendState {
         /// The small messages last taken from the outbox. Those before `position` have been written to the channel.
@@ -26,9 +25,6 @@ extension PeerConnection {
 
         /// The number of messages that were taken out of the queue and not yet sent.
         var remainingMessageCount: Int { waiting.count - position }
-
-        /// Whether a frame that must not be interrupted is partly sent, so that nothing else can be sent.
-        var isInUninterruptibleFrame: Bool { largeFrame?.isUninterruptible == true }
     }
 
     /// The maximum number of a large message's parts that may wait in the channel. It is low because small messages
@@ -39,9 +35,9 @@ extension PeerConnection {
     private static let maximumSpareBytes: Int = 16 << 10
 
     /// Sends an encoded frame, such as a hello or a ping, bypassing the outbox. Drops the frame if the connection is
-    /// closed or an uninterruptible frame is partly sent.
+    /// closed.
     func sendImmediately(_ frame: ByteBuffer, count: Int = 1) {
-        guard !isClosed, !sendState.isInUninterruptibleFrame else { return }
+        guard !isClosed else { return }
         keepAlive.hasSent = true
         for _ in 0..<count {
             writeChecksum(of: frame)
@@ -54,8 +50,7 @@ extension PeerConnection {
 
     /// Writes the checksum frame for the frame that is written next, if this connection needs one.
     func writeChecksum(of head: ByteBuffer, _ tail: ByteBuffer? = nil) {
-        guard sendState.checksumBuffer != nil || hub.level >= ClusterLevel.frameChecksums && hub.certificates == nil
-        else { return }
+        guard hub.certificates == nil else { return }
         var buffer = sendState.checksumBuffer.take() ?? ByteBuffer()
         FrameChecksums.write(for: head, tail, to: &buffer)
         sendState.checksumBuffer = buffer
@@ -79,7 +74,7 @@ extension PeerConnection {
         repeat {
             sendState.hasSentPart = false
             while !isClosed, channel.isWritable, writeCount < Self.maximumWritesPerTurn {
-                let hasWritten = sendState.isInUninterruptibleFrame ? false : writeMessages()
+                let hasWritten = writeMessages()
                 guard writePart() || hasWritten else { break }
                 writeCount += 1
                 // With TLS, the channel's writability reflects only the data that has been flushed.
@@ -107,7 +102,7 @@ extension PeerConnection {
         let messages = sendState.position - start
         outbox.release(estimatedBytes + messages * MemoryLayout<PeerMessage>.stride)
         keepAlive.hasSent = true
-        if sendState.waiting[start..<sendState.position].allSatisfy(\.isQuiet), hub.level >= ClusterLevel.quietMarks {
+        if sendState.waiting[start..<sendState.position].allSatisfy(\.isQuiet) {
             frame.setInteger(PeerFrameKind.quietMessages.rawValue, at: frame.readerIndex + PeerCodec.prefixLength - 1)
         } else {
             keepAlive.hasCarriedMessages = true
@@ -126,18 +121,18 @@ extension PeerConnection {
             encodeLarge(message)
             return true
         }
-        guard let buffers = sendState.largeFrame?.takeNextPart(allocator: channel.allocator), let last = buffers.last,
-            let largeFrame = sendState.largeFrame
-        else { return false }
-        if !largeFrame.isUninterruptible { writeChecksum(of: buffers[0], last) }
-        for buffer in buffers.dropLast() { channel.write(buffer, promise: nil) }
+        guard let piece = sendState.largeFrame?.takeNextPiece(), let largeFrame = sendState.largeFrame else {
+            return false
+        }
+        let header = piece.encodeHeader(allocator: channel.allocator)
+        writeChecksum(of: header, piece.part)
+        channel.write(header, promise: nil)
         sendState.unsentPartCount += 1
-        channel.write(last).assumeIsolated().whenComplete { _ in self.partWasSent() }
+        channel.write(piece.part).assumeIsolated().whenComplete { _ in self.partWasSent() }
         keepAlive.hasSent = true
         keepAlive.hasCarriedMessages = true
         hub.countSent(
-            frames: !largeFrame.isUninterruptible || largeFrame.isFinished ? 1 : 0,
-            bytes: buffers.reduce(0) { $0 + $1.readableBytes },
+            frames: 1, bytes: header.readableBytes + piece.part.readableBytes,
             messages: largeFrame.isFinished ? 1 : 0)
         if largeFrame.isFinished {
             sendState.largeFrame = nil
@@ -155,7 +150,7 @@ extension PeerConnection {
             return PeerCodec.frame(of: [message], from: &position, allocator: allocator)?.buffer
         } then: { [self] frame in
             guard !isClosed, let frame else { return }
-            sendState.largeFrame = OutgoingLargeFrame(frame, isUninterruptible: hub.level < ClusterLevel.pieces)
+            sendState.largeFrame = OutgoingLargeFrame(frame)
             sendQueuedMessages()
         }
     }

@@ -9,7 +9,7 @@ enum PeerFrameKind: UInt8 {
     case welcome = 2
     /// A rejection instead of a welcome. The connection is closed afterwards.
     case rejected = 3
-    /// Shows that the sender is alive, when it has nothing else to send. Since cluster level 8, a non-empty ping from
+    /// Shows that the sender is alive, when it has nothing else to send. A non-empty ping from
     /// the accepting side announces that further pings will be rare: see `KeepAlive`. The content of a ping from the
     /// dialing side is padding.
     case ping = 4
@@ -17,7 +17,7 @@ enum PeerFrameKind: UInt8 {
     /// A part of a large frame of messages: see `PeerPiece`.
     case piece = 6
     /// Like `messages`, but does not end the connection's idle state (see `KeepAlive`). It holds only announcements of
-    /// journal positions, which every write causes on every link. Since cluster level 11.
+    /// journal positions, which every write causes on every link.
     case quietMessages = 7
     /// The length and the checksum of the next frame: see `FrameChecksums`.
     case checksum = 8
@@ -36,7 +36,7 @@ struct PeerHello: Hashable {
     /// lower number. The upper 32 bits are a random ID of the sending process (not its operating system PID). In a
     /// `welcome`, the lower 32 bits are zero.
     var generation: UInt64
-    /// The cluster level in the sender's cluster map.
+    /// The cluster level of the sender's wire formats.
     var level = ClusterLevel.oldestRunning
 
     /// The first `generation` of a new process.
@@ -63,16 +63,14 @@ struct PeerHello: Hashable {
         return buffer
     }
 
-    init(identity: NodeIdentity, expectedPeer: NodeID, generation: UInt64, level: Int) {
+    init(identity: NodeIdentity, expectedPeer: NodeID, generation: UInt64) {
         self.identity = identity
         self.expectedPeer = expectedPeer
         self.generation = generation
-        self.level = level
     }
 
     /// Parses the handshake. The magic number and the cluster level come first at every level, so that all releases can
-    /// recognize each other. Any level that this release supports is accepted, regardless of this node's cluster map,
-    /// because when the level is raised, one node receives the new map before the other.
+    /// recognize each other. Any level that this release supports is accepted, regardless of this node's cluster map.
     init(_ content: UnsafeRawBufferPointer) throws(PeerCodecError) {
         var reader = PeerReader(content)
         guard try reader.number(UInt32.self) == PeerHello.magic else { throw .malformed(.hello) }

@@ -102,7 +102,7 @@ extension PeerHub {
         // not have been read yet.
         let wasDelayed = now - tickedAt > TimeAmount(settings.readTimeout / 2)
         tickedAt = now
-        let (intervals, mayIdle) = (KeepAlive.Intervals(settings), level >= ClusterLevel.fewerIdlePings)
+        let intervals = KeepAlive.Intervals(settings)
         let isIdlePingTick = now >= nextIdlePingsAt
         if isIdlePingTick { nextIdlePingsAt = now + intervals.idleDialerPingInterval }
         for connection in Array(connections.values) {
@@ -118,7 +118,7 @@ extension PeerHub {
             }
             connection.outbox?.tick()
             if wasDelayed { connection.keepAlive.hasReceived = true }
-            switch connection.keepAlive.tick(now: now, intervals, mayIdle: mayIdle, isIdlePingTick: isIdlePingTick) {
+            switch connection.keepAlive.tick(now: now, intervals, isIdlePingTick: isIdlePingTick) {
             case .none: break
             case .ping: connection.sendImmediately(PeerControlFrame.ping(allocator: connection.channel.allocator))
             case .idlePing:

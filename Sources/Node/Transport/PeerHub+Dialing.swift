@@ -112,9 +112,9 @@ extension PeerHub {
             // now queues the replies instead of dropping them.
             link.outbox.open()
             let hello = PeerHello(
-                identity: identity, expectedPeer: address.node, generation: generation, level: level)
+                identity: identity, expectedPeer: address.node, generation: generation)
             // The large pings precede the handshake, so that a link that cannot carry them is never considered up.
-            if level >= ClusterLevel.largePings { connection.sendLargePings() }
+            connection.sendLargePings()
             connection.sendImmediately(hello.frame(.hello, allocator: channel.allocator))
         case .failure(let error):
             if isCurrentAttempt { handleDialFailure(link, failureDescription(for: error)) }

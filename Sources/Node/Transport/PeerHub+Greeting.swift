@@ -27,8 +27,7 @@ extension PeerHub {
         link.lastInboundAddress = connection.channel.remoteAddress
         replaced?.close()
         let response = PeerHello(
-            identity: identity, expectedPeer: hello.identity.node, generation: PeerHello.processID(of: lastGeneration),
-            level: level)
+            identity: identity, expectedPeer: hello.identity.node, generation: PeerHello.processID(of: lastGeneration))
         connection.sendImmediately(response.frame(.welcome, allocator: connection.channel.allocator))
         reportStateChange(link)
         // A restarted peer waits only briefly to learn which `JournalMark` it last announced to this node. Sending the
@@ -43,7 +42,7 @@ extension PeerHub {
     /// rejected while this node's connection to the previous process is still open, which may be longer than the new
     /// process waits for marks.
     private func sendMarkIfBootRejected(_ hello: PeerHello, on connection: PeerConnection) {
-        guard hello.level >= ClusterLevel.rollbackDetection, let link = links[hello.identity.node],
+        guard let link = links[hello.identity.node],
             let mark = link.lastJournalMark,
             mark.belongs(to: hello.identity), isCertified(connection, as: link),
             bootRejection(of: hello, on: connection) != nil

@@ -24,8 +24,6 @@ final class PeerHub: @unchecked Sendable {
     let onEvent: @Sendable (PeerEvent) -> Void
 
     var identity: NodeIdentity
-    /// The cluster level in the cluster map.
-    var level = ClusterLevel.oldest
     var phase = Phase.idle
     var listener: (any Channel)?
     /// Completes once listening has succeeded or failed.

@@ -56,11 +56,9 @@ final class PeerLink {
     /// Whether the inbound connection with this `PeerHello.generation` comes from the same process that this node
     /// reaches by dialing the peer's address. That process identifies itself in the `generation` of its welcome.
     ///
-    /// Returns `nil` if there is no connection to that process, or if the process runs release 0.2.0 or older, whose
-    /// welcome only repeats the hello's generation.
+    /// Returns `nil` if there is no connection to that process.
     func isFromDialedProcess(_ generation: UInt64) -> Bool? {
-        guard let outgoing, outgoing.isEstablished, outgoing.generation == PeerHello.processID(of: outgoing.generation)
-        else { return nil }
+        guard let outgoing, outgoing.isEstablished else { return nil }
         return outgoing.generation == PeerHello.processID(of: generation)
     }
 

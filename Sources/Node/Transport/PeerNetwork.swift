@@ -79,11 +79,6 @@ public final class PeerNetwork: PeerTransport {
         hub.loop.execute { [hub] in hub.setPeers(peers) }
     }
 
-    /// Applies the cluster level of the map to new connections. Returns immediately.
-    public func update(level: Int) {
-        hub.loop.execute { [hub] in hub.level = level }
-    }
-
     /// Applies a new identity: every connection is closed, and redialed under the new identity. Returns immediately.
     public func update(identity: NodeIdentity) {
         hub.loop.execute { [hub] in hub.setIdentity(identity) }

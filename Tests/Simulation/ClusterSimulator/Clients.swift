@@ -39,12 +39,10 @@ final class Clients: @unchecked Sendable {
         guard let process = host.process else { return }
         let partition = time.random.pick(scenario.partitionIDs)
         let leader = process.core.operations.leader(of: partition)
-        // `KeyService`, which is not simulated, rejects what the node's cluster level lacks.
-        let level = scenario.firstLevel < ClusterLevel.newest ? process.core.cluster.level : ClusterLevel.newest
         switch (scenario.profile == .listings && time.random.chance(0.2) ? 0 : time.random.below(12), leader) {
         case (0, let leader?): list(at: leader, through: process)
         case (1, let leader?): watch(partition, at: leader, through: process)
-        case (2, let leader?) where level >= ClusterLevel.backups:
+        case (2, let leader?):
             let keys = scenario.keys.filter { $0.partition(of: scenario.partitions) == partition }
             let read = Operation.transaction(
                 Transaction(tests: [], then: keys.sorted().map { .get($0) }, otherwise: []))
@@ -52,11 +50,10 @@ final class Clients: @unchecked Sendable {
             backUp(
                 partition, as: Call(id: lastID, operation: read, wallTime: time.wallMilliseconds, invoked: time.now),
                 at: leader, through: process)
-        case (3, let leader?) where level >= ClusterLevel.backups && time.random.chance(0.05):
+        case (3, let leader?) where time.random.chance(0.05):
             sendRequest(.versionFloor(partition, time.now), at: leader, through: process) { _ in }
         default:
             let operation = workload.operation(id: lastID + 1)
-            if case .transaction = operation, level < ClusterLevel.transactions { return }
             send(operation, to: process, timeout: time.duration(100, 1_000, 2_000))
         }
     }

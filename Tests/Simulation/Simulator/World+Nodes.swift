@@ -8,11 +8,9 @@ final class SimulatedProcess {
     /// than its steps.
     private(set) var leadingBallot: Ballot?
 
-    init(_ machine: PartitionMachine, verifiesReads: Bool, transfersLogs: Bool, sendsApply: Bool) {
+    init(_ machine: PartitionMachine, verifiesReads: Bool) {
         self.machine = machine
         self.machine.verifiesReads = verifiesReads
-        self.machine.transfersChangeLogs = transfersLogs
-        self.machine.sendsApply = sendsApply
     }
 
     func step(_ input: Input, in turn: inout Turn<SimulatedStore>) {
@@ -101,8 +99,7 @@ extension World {
                 node: id, policy: profile.policy, settings: profile.settings,
                 seed: seed &* 1_000_003 &+ UInt64(id.rawValue) &* 8_191 &+ UInt64(node.boot), now: node.clock(now),
                 store: node.turn.store),
-            verifiesReads: [.corruption, .controller].contains(options.weather) || seed % 4 != 0,
-            transfersLogs: seed % 2 != 0, sendsApply: seed % 3 != 0)
+            verifiesReads: [.corruption, .controller].contains(options.weather) || seed % 4 != 0)
         note("\(id) starts")
         queue.schedule(.tick(id, boot: node.boot), at: now + random.below(50_000))
         if node.fullUntil > now { reportFullDisk(id) }

@@ -56,13 +56,11 @@ import Testing
     }
 
     @Test func `a writing transaction reads only as much as it has reserved`() async throws {
-        let cases: [(level: Int, budget: Int, status: Int, limits: [UInt32?])] = [
-            (8, 1_000, 413, [8_192, 131_072, 1_048_576, nil]), (8, 0, 503, [8_192]), (7, 1_000, 413, [nil]),
-            (7, 0, 503, []),
+        let cases: [(budget: Int, status: Int, limits: [UInt32?])] = [
+            (1_000, 413, [8_192, 131_072, 1_048_576, nil]), (0, 503, [8_192]),
         ]
         for expected in cases {
             try await withServer(limits: limits(expected.budget)) { (http: RawHTTP, node: ScriptedNode) async throws in
-                node.script.withLock { $0.level = expected.level }
                 node.respond(.rejected(.tooLarge))
                 let response = try await http.json("POST", "/txn", Self.mixed)
                 #expect(response.status == expected.status && response.body.contains("not_applied"))

@@ -7,11 +7,9 @@ import Synchronization
 /// A node that returns scripted responses and records its requests.
 final class ScriptedNode: NodeService {
     let name = "worker1"
-    var level: Int { script.withLock { $0.level } }
     let maximumValueLength = 1 << 20
 
     struct Script: Sendable {
-        var level = ClusterLevel.newest
         var outcome: Outcome = .absent
         /// Outcomes that are returned in order before `outcome`.
         var first: [Outcome] = []

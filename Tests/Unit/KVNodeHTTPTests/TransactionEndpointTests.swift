@@ -114,16 +114,6 @@ import Testing
         }
     }
 
-    @Test func `transactions are rejected until the upgrade is finished`() async throws {
-        try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.script.withLock { $0.level = ClusterLevel.transactions - 1 }
-            let response = try await http.json("POST", "/txn", #"{"then":[{"op":"get","key":"a"}]}"#)
-            #expect(response.status == 503 && response.body.contains("upgrade_unfinished"))
-            #expect(response.body.contains(#""outcome":"not_applied""#))
-            #expect(node.operations.isEmpty)
-        }
-    }
-
     @Test func `a watch identifies the changes of one transaction`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             let change = ChosenChange(key: .of("a"), record: .of("a", [49]), transaction: .one)

@@ -30,19 +30,4 @@ import Testing
         }
     }
 
-    @Test(arguments: [
-        ("/kv/a/increment", #"{"ttl":60}"#),
-        ("/batch", #"{"operations":[{"op":"delete","key":"b"},{"op":"increment","key":"a","ttl":60}]}"#),
-        ("/txn", #"{"else":[{"op":"increment","key":"a","ttl":60}]}"#),
-    ])
-    func `an increment with a ttl is rejected until the upgrade is finished`(_ target: String, _ body: String)
-        async throws
-    {
-        try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.script.withLock { $0.level = ClusterLevel.expiringIncrements - 1 }
-            let response = try await http.json("POST", target, body)
-            #expect(response.status == 503 && response.body.contains("upgrade_unfinished"))
-            #expect(node.operations.isEmpty)
-        }
-    }
 }

@@ -82,7 +82,7 @@ import Testing
         #expect(allowed == [true, false, true])
     }
 
-    @Test func newNodesAndOlderLevelsDoNotWait() {
+    @Test func newNodesDoNotWait() {
         let gate = StartGate(peers: nil, now: 0)
         #expect(gate.allowsElections(now: 0) && gate.allowsVotes(with: first, now: 0))
     }

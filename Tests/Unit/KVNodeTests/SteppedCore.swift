@@ -33,7 +33,7 @@ final class SteppedCore {
     private let disk = ReportingDisk()
 
     init(
-        level: Int = ClusterLevel.newest, members: [UInt32] = [1], overlayBytes: Int = 64 << 20,
+        members: [UInt32] = [1], overlayBytes: Int = 64 << 20,
         storedPartitions: Int = 1, savedMap: ClusterMap? = nil,
         wrapping wrap: (any StorageBackend) -> any StorageBackend = { $0 }
     ) throws {
@@ -61,7 +61,7 @@ final class SteppedCore {
             links: Silence(), logger: Logger(label: "core") { _ in SwiftLogNoOpLogHandler() }, clock: clock)
         let membership = Membership(initial: members.map { NodeID($0) })
         var map = ClusterMap.of([membership])
-        map.level = level
+        map.level = ClusterLevel.newest
         _ = core.cluster.adopt(map)
         guard members.contains(1) else { return }
         core.replicas.step(Self.partition, .membership(membership))

@@ -36,9 +36,8 @@ import Testing
         }
     }
 
-    @Test(arguments: [(ClusterLevel.applyMessages, 10), (ClusterLevel.applyMessages - 1, 20)] as [(Int, UInt64)])
-    func `consecutive transactions take one sync each from level 9 on`(level: Int, syncs: UInt64) throws {
-        let node = try SteppedCore(level: level)
+    @Test func `consecutive transactions take one sync each`() throws {
+        let node = try SteppedCore()
         // A new leader keeps a change log for the watchers that it may have inherited.
         node.run(for: 3_500)
         let before = node.storage.journal.metrics.syncCount
@@ -47,7 +46,7 @@ import Testing
             for _ in 0..<3 { node.skip(0) }
             #expect(outcome()?.isApplied == true)
         }
-        #expect(node.storage.journal.metrics.syncCount - before == syncs)
+        #expect(node.storage.journal.metrics.syncCount - before == 10)
         node.run()
         #expect(node.storage.durablePosition == node.storage.appendedPosition)
     }

@@ -14,7 +14,6 @@ import Testing
         script = Script(settings: settings)
         for node in script.nodes {
             script.machines[node]?.verifiesReads = true
-            script.machines[node]?.sendsApply = true
         }
         script.elect()
     }

@@ -11,7 +11,6 @@ import Testing
 
     /// Starts a watch and commits a transaction, which a new leader cannot reconstruct from its own records.
     private func begin() throws -> Version {
-        for node in script.nodes { script.machines[node]?.transfersChangeLogs = true }
         script.elect()
         var position: Version?
         if case .reported(_, let upTo)? = changes(at: 1, after: nil) { position = upTo }

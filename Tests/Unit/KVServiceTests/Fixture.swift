@@ -9,7 +9,6 @@ import Synchronization
 /// A node with scripted outcomes that records every access to keys.
 final class RecordingNode: NodeService {
     struct State {
-        var level = ClusterLevel.newest
         /// Returned in order; the last one repeats.
         var outcomes: [Outcome] = [.absent]
         var records: [Key: Record] = [:]
@@ -32,7 +31,6 @@ final class RecordingNode: NodeService {
 
     init(_ state: State) { self.state = Mutex(state) }
 
-    var level: Int { state.withLock { $0.level } }
     var hasOnePartition: Bool { state.withLock { $0.hasOnePartition } }
 
     private func access() -> State {

@@ -67,20 +67,6 @@ import Testing
         #expect(error?.code == .noPartition && error?.message.contains("full disks") == true)
     }
 
-    @Test func `below level 9 a prefix delete on full disks uses only the cursors of older nodes`() async throws {
-        let records = [key("a"): record(), key("b"): record()]
-        let fixture = Fixture(.init(level: 8, outcomes: [written], records: records, uncommitted: [key("other")]))
-        let resume = {
-            try await fixture.service.countOrDelete([], after: key("a"), .delete, timeout: 60_000, as: .everything).0
-        }
-        let progress = try await resume()
-        #expect(progress.count == 1 && !progress.isComplete && progress.pass == .single && progress.after == key("a"))
-        let error = await #expect(throws: ServiceError.self) { _ = try await resume() }
-        #expect(error?.message.contains("full disks") == true)
-        fixture.node.state.withLock { $0.uncommitted = [] }
-        #expect(try await resume().isComplete)
-    }
-
     @Test func `a renewal keeps a concurrently written value`() async throws {
         let newer = record(bytes: 2, sequence: 2)
         let fixture = Fixture(

@@ -66,15 +66,6 @@ func expectError(
         #expect(fixture.accesses == 1)
     }
 
-    @Test(arguments: Entry.allCases) func `new operations wait for their cluster level`(_ entry: Entry) async throws {
-        let old = Fixture(.init(level: ClusterLevel.expiringIncrements - 1))
-        await expectError(.upgradeUnfinished) {
-            try await old.run(.increment(key("a"), by: 1, expiresAt: 5), via: entry)
-        }
-        try await old.run(.increment(key("a"), by: 1), via: entry)
-        #expect(old.accesses == 1)
-    }
-
     @Test func `an invalid batch runs none of its operations`() async throws {
         func run(_ batch: [Operation]) async throws {
             _ = try await fixture.service.batch(batch, timeout: 60_000, as: jobs, lease: fixture.lease)
@@ -93,9 +84,6 @@ func expectError(
         await expectError(.duplicateKey) { try await fixture.transact(then: [put("a"), .delete(key("a"), .none)]) }
         await expectError(.differentSlots) { try await fixture.transact(then: [put("a")], otherwise: [put("b")]) }
         await expectError(.transactionTooLarge) { try await fixture.transact([compared], then: [put("a")]) }
-        await expectError(.upgradeUnfinished) {
-            try await Fixture(.init(level: ClusterLevel.transactions - 1)).transact(then: most)
-        }
         #expect(try await fixture.transact() == .transacted(true, []))
         try await fixture.transact(then: most, otherwise: most)
         #expect(fixture.accesses == 1)

@@ -25,15 +25,15 @@ import Testing
             session: operations, ttl: ttl, timeout: 60_000, as: .everything, lease: fixture.lease)
     }
 
-    @Test(arguments: [9, 10]) func `a renewal is a compare-and-swap, and is silent at level 10 and above`(level: Int)
+    @Test func `a renewal is a silent compare-and-swap`()
         async throws
     {
-        let fixture = Fixture(.init(level: level, outcomes: [stored([1], expiry), written]))
+        let fixture = Fixture(.init(outcomes: [stored([1], expiry), written]))
         guard case .stored(let next, version) = try await run([.renew(key, receipt)], on: fixture)[0] else {
             Issue.record("the renewal failed")
             return
         }
-        let condition: Condition = level == 10 ? .renewal(version) : .version([version])
+        let condition = Condition.renewal(version)
         #expect(fixture.operations == [.get(key), .put(key, value: [1], expiresAt: Fixture.now + 10_123, condition)])
         #expect(SessionReceipt(next.description) == SessionReceipt(value: [1], expiresAt: Fixture.now + 10_123))
     }
@@ -105,11 +105,6 @@ import Testing
             try await Task.sleep(for: .milliseconds(20))
         }
         #expect(fixture.operations.count == requests * 1_000)
-    }
-
-    @Test(arguments: Entry.allCases) func `older leaders are never asked to keep an expiry`(entry: Entry) async {
-        let put = Operation.put(key, value: [], expiresAt: Operation.keptExpiry, .none)
-        await expectError(.upgradeUnfinished) { try await Fixture(.init(level: 9)).run(put, via: entry) }
     }
 
     @Test(arguments: Entry.allCases) func `long-lived writes are rejected under the prefix that backups omit`(

@@ -33,37 +33,13 @@ import Testing
         }
     }
 
-    @Test(arguments: [ClusterLevel.frameChecksums - 1, ClusterLevel.frameChecksums])
-    func `a node sends checksums only from their level on`(level: Int) async throws {
+    @Test func `a node sends checksums from its first frame on`() async throws {
         try await withGroup { group in
             let node = TestNode(2, group: group)
-            node.network.update(level: level)
             let port = try await node.network.start()
             let response = try await BareConnection.open(port: port, group: group).exchange([hello(from: 9, to: 2)])
-            if level < ClusterLevel.frameChecksums {
-                #expect(response[4] == 3)
-            } else {
-                #expect(response[17] == 3 && response == checked(ByteBuffer(bytes: response[13...])))
-            }
+            #expect(response[17] == 3 && response == checked(ByteBuffer(bytes: response[13...])))
             await node.network.shutdown()
-        }
-    }
-
-    @Test func `a link stays up while each side's level is raised`() async throws {
-        try await withGroup { group in
-            let (first, second) = (TestNode(1, group: group), TestNode(2, group: group))
-            _ = try await connect(first, second)
-            for (index, node) in [first, second].enumerated() {
-                node.network.update(level: ClusterLevel.frameChecksums)
-                first.send([UInt64(index)], to: 2)
-                second.send([UInt64(index)], to: 1)
-                _ = await (second.log.messages(index + 1), first.log.messages(index + 1, from: 2))
-            }
-            for node in [first, second] {
-                #expect(!node.log.events.contains { if case .disconnected = $0 { true } else { false } })
-            }
-            await first.network.shutdown()
-            await second.network.shutdown()
         }
     }
 }

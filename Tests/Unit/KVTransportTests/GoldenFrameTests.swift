@@ -93,11 +93,10 @@ import KVPeers
     }
 
     /// A message without a golden frame could change unnoticed.
-    @Test(arguments: Recording.oldestWireLevel...ClusterLevel.newest)
-    func `every message type has a golden frame`(level: Int) throws {
-        var random = RandomMessages(seed: 1, level: level)
+    @Test func `every message type has a golden frame`() throws {
+        var random = RandomMessages(seed: 1)
         let tags = Set(try random.everyCase().map { Array(try frame([$0]).readableBytesView)[5] })
-        #expect(try Set(Self.messages(level).map { $0.bytes[5] }).isSuperset(of: tags))
+        #expect(try Set(Self.messages(ClusterLevel.newest).map { $0.bytes[5] }).isSuperset(of: tags))
     }
 
     private static let target = ProcessInfo.processInfo.environment["KV_WRITE_MESSAGES"].flatMap { Int($0) }
@@ -108,7 +107,7 @@ import KVPeers
         var lines = ""
         var tags: Set<UInt8> = []
         for seed in 1...3 as ClosedRange<UInt64> {
-            var random = RandomMessages(seed: seed, level: level)
+            var random = RandomMessages(seed: seed)
             for message in random.everyCase() {
                 let bytes = Array(try frame([message]).readableBytesView)
                 guard tags.insert(bytes[5]).inserted || bytes.count < 2_000 else { continue }

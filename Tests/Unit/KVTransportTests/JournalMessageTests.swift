@@ -36,13 +36,12 @@ import Testing
         }
     }
 
-    @Test(arguments: [10, 11]) func `marks arrive, and leave an idle link idle from level 11 on`(level: Int)
+    @Test func `marks arrive, and leave an idle link idle`()
         async throws
     {
         try await withGroup { group in
             let (writer, witness) = (TestNode(1, group: group), TestNode(2, group: group))
             for (node, peer) in [(writer, witness), (witness, writer)] {
-                node.network.update(level: level)
                 peer.network.update(peers: [node.address(port: try await node.network.start())])
             }
             // Whether the link was busy at the last tick, or will be at the next.
@@ -59,28 +58,24 @@ import Testing
             try await eventually { try await areBusy() == [false, false] }
             writer.network.send([.journal(.reached(mark))], to: NodeID(2))
             #expect(journal(await witness.log.messages(1, from: 1).joined()) == [.reached(mark)])
-            #expect(try await areBusy() == [level < 11, level < 11])
+            #expect(try await areBusy() == [false, false])
             await writer.network.shutdown()
             await witness.network.shutdown()
         }
     }
 
-    @Test(arguments: [7, 8]) func `a node with a low boot counter receives its journal mark at level 8 and above`(
-        level: Int
-    )
+    @Test func `a node with a low boot counter receives its journal mark`()
         async throws
     {
         try await withGroup { group in
             let (restored, witness) = (TestNode(1, boot: 5, group: group), TestNode(2, group: group))
             witness.network.update(peers: [TestNode.unreachable(1, boot: 6)])
             witness.network.remember(mark)
-            restored.network.update(level: level)
             restored.network.update(peers: [witness.address(port: try await witness.network.start())])
             _ = try await restored.network.start()
             await restored.log.rejected("rolled back")
             let received = journal(await restored.log.messages(0, from: 2).joined())
-            let expected = level == 8 ? JournalMessage.lastKnownMark(mark) : nil
-            #expect(received.first == expected)
+            #expect(received.first == .lastKnownMark(mark))
             await restored.network.shutdown()
             await witness.network.shutdown()
         }

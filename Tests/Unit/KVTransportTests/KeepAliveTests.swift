@@ -8,7 +8,6 @@ import KVPeers
     /// Both sides of a connection, with the default settings and a tick every 50 ms. Side 0 has dialed.
     private struct Pair {
         var sides = [true, false].map { KeepAlive(isDialer: $0, now: .uptimeNanoseconds(0)) }
-        var mayIdle = true
         var isCut = false
         var scales = [1, 1]
         var pings = [0, 0]
@@ -25,7 +24,7 @@ import KVPeers
                     settings.timeoutScale = scales[side]
                     let action = sides[side].tick(
                         now: .uptimeNanoseconds(ticks * 50_000_000), KeepAlive.Intervals(settings),
-                        mayIdle: mayIdle, isIdlePingTick: ticks % 10 == 0)
+                        isIdlePingTick: ticks % 10 == 0)
                     closed[side] = action == .close
                     guard action != .none, action != .close else { continue }
                     pings[side] += 1
@@ -47,11 +46,11 @@ import KVPeers
         }
     }
 
-    @Test(arguments: [true, false]) func `idle connections ping less if the level allows it`(mayIdle: Bool) {
-        var pair = Pair(mayIdle: mayIdle)
+    @Test func `idle connections ping less`() {
+        var pair = Pair()
         pair.run(milliseconds: 5_000)
         pair.run(milliseconds: 60_000)
-        #expect(pair.pings == (mayIdle ? [120, 6] : [300, 300]))
+        #expect(pair.pings == [120, 6])
         #expect(pair.closed == [false, false])
     }
 

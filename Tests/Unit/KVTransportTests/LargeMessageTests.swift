@@ -24,12 +24,10 @@ import KVPeers
             .accept(key, Record(key: key, version: version, value: value)))
     }
 
-    @Test(arguments: ClusterLevel.oldest...ClusterLevel.newest)
-    func `the largest value is transferred intact at every level`(level: Int) async throws {
+    @Test func `the largest value is transferred intact`() async throws {
         try await withGroup { group in
             let first = TestNode(1, group: group)
             let second = TestNode(2, group: group)
-            first.network.update(level: level)
             _ = try await connect(first, second)
             let message = try Self.accept("large", bytes: 64 << 20)
             first.network.send([message, confirm(1)], to: NodeID(2))
@@ -47,7 +45,6 @@ import KVPeers
         try await withGroup { group in
             let first = TestNode(1, group: group)
             let second = TestNode(2, group: group)
-            first.network.update(level: ClusterLevel.pieces)
             _ = try await connect(first, second)
             try first.network.send([Self.accept("large", bytes: 64 << 20)], to: NodeID(2))
             try await eventually { second.network.counters.bytesIn > 1 << 20 }

@@ -7,6 +7,9 @@ import NIOPosix
 import Testing
 
 @Suite(.timeLimit(.minutes(1))) struct PeerGreetingTests {
+    /// The position of the kind of the first frame, which follows its checksum frame.
+    private let kindOffset = 17
+
     /// Starts node 2, which knows node 1 with incarnation 1 and boot 5. Sends it a greeting, and checks that it is
     /// rejected for `reason`.
     private func expectRejection(of greeting: ByteBuffer, reason: String) async throws {
@@ -15,7 +18,7 @@ import Testing
             node.network.update(peers: [TestNode.unreachable(1, boot: 5)])
             let port = try await node.network.start()
             let response = try await BareConnection.open(port: port, group: group).exchange([greeting])
-            #expect(response.count > 5 && response[4] == 3)
+            #expect(response.count > kindOffset + 1 && response[kindOffset] == 3)
             #expect(String(decoding: response.dropFirst(5), as: UTF8.self).contains(reason))
             await node.log.rejected(reason)
             #expect(node.network.counters.rejected == 1)
@@ -44,7 +47,7 @@ import Testing
         try await expectRejection(of: hello(from: 1, to: 3, boot: 5), reason: "expected node 3")
     }
 
-    @Test(arguments: [4, ClusterLevel.newest + 1]) func `a level that this binary does not support is rejected`(
+    @Test(arguments: [5, 10, ClusterLevel.newest + 1]) func `a level that this binary does not support is rejected`(
         level: Int
     ) async throws {
         try await expectRejection(
@@ -66,7 +69,7 @@ import Testing
             let response = try await BareConnection.open(port: port, group: group).exchange([
                 hello(from: 1, to: 2, boot: 5)
             ])
-            #expect(response.count > 5 && response[4] == 3)
+            #expect(response.count > kindOffset + 1 && response[kindOffset] == 3)
             await node.log.rejected("rolled back")
             await node.network.shutdown()
         }
@@ -132,7 +135,7 @@ import Testing
                 let response = try await BareConnection.open(port: port, group: group).exchange([
                     hello(from: 1, to: 2, generation: 1), frame([confirm(5)]),
                 ])
-                #expect(response.isEmpty || response[4] == 3)
+                #expect(response.isEmpty || response[kindOffset] == 3)
                 try await newOut.write(frame([confirm(6)]))
                 #expect(rounds(await node.log.messages(4)) == [1, 2, 4, 6])
             }
@@ -147,7 +150,7 @@ import Testing
             let response = try await BareConnection.open(port: port, group: group).exchange([
                 hello(from: 1, to: 2, generation: .max), frame([confirm(1)]),
             ])
-            #expect(response.isEmpty || response[4] == 3)
+            #expect(response.isEmpty || response[kindOffset] == 3)
             await node.log.rejected("copy of its data directory")
             original.send([2], to: 2)
             #expect(rounds(await node.log.messages(1)) == [2])
@@ -231,7 +234,7 @@ import Testing
             let response = try await BareConnection.open(port: port, group: group).exchange([
                 hello(from: 1, to: 2), after,
             ])
-            #expect(response.isEmpty || response[4] == 2)
+            #expect(response.isEmpty || response[kindOffset] == 2)
             #expect(node.network.counters.malformed == 2)
             await node.network.shutdown()
         }

@@ -6,18 +6,14 @@ import KVPeers
 /// Messages of every case with random content.
 struct RandomMessages {
     private var random: SplitMix64
-    private let level: Int
 
-    /// - Parameter level: limits the messages to those that a cluster of this level may send.
-    init(seed: UInt64, level: Int = ClusterLevel.newest) {
+    init(seed: UInt64) {
         random = SplitMix64(seed: seed)
-        self.level = level
     }
 
     /// One message of each case, with random variants of its content.
     mutating func everyCase() -> [PeerMessage] {
-        basicCases() + (level >= 8 ? backupMessages() + watchCases() : [])
-            + (level >= ClusterLevel.trimmedListings ? trimmedListings() : [])
+        basicCases() + backupMessages() + watchCases() + trimmedListings()
     }
 
     private mutating func trimmedListings() -> [PeerMessage] {
@@ -46,15 +42,8 @@ struct RandomMessages {
     }
 
     private mutating func basicCases() -> [PeerMessage] {
-        let hasTransactions = level >= ClusterLevel.transactions
-        let kinds = level >= ClusterLevel.applyMessages ? 35 : level >= ClusterLevel.verification ? 33 : 31
-        return (0..<(hasTransactions ? kinds : 28)).map {
-            .machine(partition(), header(), message($0))
-        }
-            + (0..<(level < ClusterLevel.detours ? 8 : hasTransactions ? 10 : 9)).map {
-                .request(id: word(), request($0))
-            }
-            + (0..<(hasTransactions ? 21 : 19)).map { .reply(id: word(), reply($0)) }
+        (0..<35).map { .machine(partition(), header(), message($0)) }
+            + (0..<10).map { .request(id: word(), request($0)) } + (0..<21).map { .reply(id: word(), reply($0)) }
     }
 
     mutating func number(below bound: Int) -> Int { Int.random(in: 0..<bound, using: &random) }
@@ -88,7 +77,6 @@ struct RandomMessages {
         let previous = flag() ? (0..<number(below: 5)).map { _ in node() } : nil
         let joined = Set(members + (previous ?? [])).map { Membership.Joined(node: $0, epoch: word()) }
         var membership = Membership(epoch: word(), members: members, previous: previous, joined: joined)
-        guard level >= ClusterLevel.quorums else { return membership }
         membership.quorum = Quorum(write: 1 + number(below: 9), read: 1 + number(below: 9))
         if previous != nil { membership.previousQuorum = flag() ? .recovery : membership.quorum }
         return membership
@@ -176,12 +164,12 @@ struct RandomMessages {
                     .delete(key(), .none),
                     .increment(
                         key(), by: Int64(bitPattern: word()),
-                        expiresAt: level >= ClusterLevel.expiringIncrements ? word() : 0),
+                        expiresAt: word()),
                 ][number(below: 4)]
             }
         }
         var result = Transaction(tests: tests, then: branches[0], otherwise: branches[1])
-        if level >= ClusterLevel.transactionLimits, tests.count % 2 == 1 { result.readLimit = 8_192 }
+        if tests.count % 2 == 1 { result.readLimit = 8_192 }
         return result
     }
 
@@ -193,7 +181,7 @@ struct RandomMessages {
     }
 
     mutating func condition() -> Condition {
-        switch number(below: level >= ClusterLevel.silentRenewals ? 5 : 4) {
+        switch number(below: 5) {
         case 0: .none
         case 1: .present
         case 2: .absent
@@ -252,7 +240,7 @@ struct RandomMessages {
         case 9: return .outcome(.rejected(.noQuorum(reachable: integer(), required: integer())))
         case 10:
             return .outcome(
-                .rejected(level >= ClusterLevel.transactionLimits && number(below: 2) == 0 ? .tooLarge : .overloaded))
+                .rejected(number(below: 2) == 0 ? .tooLarge : .overloaded))
         case 11: return .outcome(.rejected(.timeout))
         case 12: return .outcome(.rejected(.failed))
         case 13: return .outcome(.rejected(.full))

@@ -163,7 +163,7 @@ struct BareConnection {
 /// A greeting in the wire format, encoded independently of the code under test.
 func hello(
     from node: UInt32, to meant: UInt32, cluster: UInt64 = 7, incarnation: UInt64 = 1, boot: UInt64 = 1,
-    generation: UInt64 = 1, version: UInt16 = UInt16(ClusterLevel.oldest)
+    generation: UInt64 = 1, version: UInt16 = UInt16(ClusterLevel.oldestRunning)
 ) -> ByteBuffer {
     var buffer = ByteBuffer()
     buffer.writeInteger(UInt32(49), endianness: .little)

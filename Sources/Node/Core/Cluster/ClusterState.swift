@@ -64,7 +64,6 @@ final class ClusterState {
     }
 
     var me: NodeID { identity.node }
-    var level: Int { map?.level ?? 0 }
     var isFenceDurable: Bool { context.storage.durablePosition >= fenceJournalPosition }
     var isRolledBack: Bool { rollbackEvidence?.belongs(to: identity) == true }
     /// Why the controller or a peer rejected this node; `nil` if none did. A rejected node does not vote.
@@ -154,7 +153,7 @@ final class ClusterState {
 
     /// Raises the data directory's cluster level to `level` if it is lower. Returns whether the directory may now store
     /// that level's formats. After the level is raised, older releases reject the directory.
-    func ensureStorageSupports(level: Int) -> Bool {
+    private func ensureStorageSupports(level: Int) -> Bool {
         guard level > context.storage.level else { return true }
         do {
             try context.storage.raise(to: level)

@@ -58,7 +58,6 @@ struct ControllerTrust: Sendable {
         if hasTwoControllers { return .twoControllers }
         guard cluster != 0 else { return nil }
         if reply.cluster != cluster { return .otherCluster(reply.cluster) }
-        // Releases of cluster level 5 do not send their map epoch.
         guard reply.verdict != .welcome, reply.fence == nil, let controllerEpoch = reply.mapEpoch,
             controllerEpoch < minimumEpoch
         else {

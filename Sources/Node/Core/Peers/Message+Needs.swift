@@ -3,12 +3,6 @@ import KVReplication
 
 /// The properties of a replication message that the node checks before a state machine sees the message.
 extension Message {
-    /// The minimum cluster level for storing the message's contents; `nil` if all releases can read them. Transaction
-    /// records need a minimum level, and so do memberships with their own quorum sizes (`isSized`).
-    var requiredLevel: Int? {
-        if case .register = self { return ClusterLevel.transactions }
-        return membership?.isSized == true ? ClusterLevel.quorums : nil
-    }
 
     /// Whether all keys that the message could store satisfy `belongs`.
     func storesOnlyKeys(where belongs: (Key) -> Bool) -> Bool {

@@ -98,7 +98,6 @@ final class PeerInbox {
 
     private func deliver(_ message: Message, _ header: Header, in partition: PartitionID, from node: NodeID) {
         guard cluster.rejectionReason == nil else { return }
-        if let level = message.requiredLevel, !cluster.ensureStorageSupports(level: level) { return }
         if case .apply(let sequences, _) = message,
             let writes = replicas[partition]?.store.register.value?.writes(sequences, of: header.ballot),
             context.prefetcher.isSlow || !disk.hasSpace(for: writes)

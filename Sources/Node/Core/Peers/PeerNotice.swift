@@ -2,7 +2,7 @@ import KVReplication
 import KVPeers
 
 /// A node's announcement of its own state to its peers. Each notice is encoded as an unsolicited reply that holds a
-/// rejection, so that nodes can decode it at every cluster level. The rejection only serves as the notice's code.
+/// rejection. The rejection only serves as the notice's code.
 /// Releases that do not know a notice drop it.
 enum PeerNotice {
     /// The node is shutting down: other replicas should take over its leaderships.

@@ -44,15 +44,10 @@ final class LocalReplica {
 
     /// Drops the backup scan that has this rank (priority).
     func dropBackup(_ rank: BackupRank) { machine.dropBackup(rank) }
-    func setVerifiesReads(_ isEnabled: Bool) { machine.verifiesReads = isEnabled }
-    /// Sets whether this replica, when it leads, may send `Message.apply` to its followers.
-    func setSendsApply(_ isEnabled: Bool) { machine.sendsApply = isEnabled }
     /// Sets the nodes whose disks are full.
     func update(fullNodes: [NodeID]) { machine.fullNodes = fullNodes }
     /// While `isDelayed` is set, a leader that plans to step down does not do so before its step-down deadline.
     func delayStepDown(_ isDelayed: Bool) { machine.delayStepDown(isDelayed) }
-    /// Sets whether a leader's change log, which watches read, is passed on to the next leader.
-    func setTransfersChangeLogs(_ isEnabled: Bool) { machine.transfersChangeLogs = isEnabled }
 
     /// Marks the key's record as corrupt. Returns whether the key was newly marked.
     func markCorrupt(_ key: Key) -> Bool { turn.store.corruptKeys.insert(key) }

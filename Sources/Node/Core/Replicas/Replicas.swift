@@ -106,9 +106,6 @@ final class Replicas {
         // could mistake an uncommitted write for a committed one. `unsizedPolicy` applies to the memberships that have
         // no quorum sizes of their own.
         stepAll(.policy(map.unsizedPolicy))
-        for replica in all { replica.setVerifiesReads(verifiesReads) }
-        for replica in all { replica.setTransfersChangeLogs(transfersChangeLogs) }
-        for replica in all { replica.setSendsApply(sendsApply) }
         firstConnectionDeadline = context.now + Self.firstConnectionTimeout(context)
         hasPendingMemberships = true
         installPendingMemberships()
@@ -174,10 +171,6 @@ final class Replicas {
         for peer in unconnectedPeers { peerDisconnected(peer) }
     }
 
-    private var verifiesReads: Bool { context.settings.verifiesReads && cluster.level >= ClusterLevel.verification }
-    private var transfersChangeLogs: Bool { cluster.level >= ClusterLevel.watchContinuity }
-    private var sendsApply: Bool { cluster.level >= ClusterLevel.applyMessages }
-
     private var unconnectedPeers: [NodeID] {
         (cluster.map?.nodes ?? []).map(\.id).filter { $0 != cluster.me && !peers.connected.contains($0) }
     }
@@ -193,9 +186,7 @@ final class Replicas {
             seed: identity.incarnation &+ UInt64(index) &* 0x9E37_79B9_7F4A_7C15 &+ identity.boot, now: context.now,
             store: store)
         machine.fence = cluster.fence
-        machine.verifiesReads = verifiesReads
-        machine.transfersChangeLogs = transfersChangeLogs
-        machine.sendsApply = sendsApply
+        machine.verifiesReads = context.settings.verifiesReads
         machine.fullNodes = fullNodes
         let replica = LocalReplica(machine: machine, store: store)
         replicasByPartition[index] = replica

@@ -6,12 +6,12 @@ public protocol BackupSource: Sendable {
     /// The cluster map; `nil` until the node has joined a cluster.
     func clusterMap() async -> ClusterMap?
 
-    /// Returns the next page of a point-in-time scan: at most about 4 MiB, plus one value. Needs
-    /// `ClusterLevel.backups`. `.complete` means that all records of the scan are committed.
+    /// Returns the next page of a point-in-time scan: at most about 4 MiB, plus one value.
+    /// `.complete` means that all records of the scan are committed.
     func backUp(_ partition: PartitionID, _ request: BackupRequest) async -> BackupReply
 
-    /// Durably makes the first component of the partition's future versions at least `counter`. Needs
-    /// `ClusterLevel.backups`. Returns `false` if the change was not confirmed within two seconds; it may still take
+    /// Durably makes the first component of the partition's future versions at least `counter`.
+    /// Returns `false` if the change was not confirmed within two seconds; it may still take
     /// effect.
     func raiseVersions(in partition: PartitionID, to counter: UInt64) async -> Bool
 }

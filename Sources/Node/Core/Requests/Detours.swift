@@ -46,7 +46,6 @@ struct Detours {
     }
 
     private static func isAllowed(for operation: PendingOperation, in view: some RoutingView) -> Bool {
-        guard operation.origin.isClient else { return false }
-        return view.map.map { $0.level >= ClusterLevel.detours } ?? false
+        operation.origin.isClient && view.map != nil
     }
 }

@@ -43,14 +43,14 @@ final class RollbackGuard {
             context.settings.isolatesZones && $0.zone == context.settings.zone
         }
         gate = StartGate(
-            peers: cluster.level >= ClusterLevel.rollbackDetection ? others : nil,
+            peers: others,
             sameMachinePeers: Set(sameMachineNodes?.map(\.id) ?? []),
             now: context.now)
         for mark in stored.peerMarks { peers.links.remember(mark) }
         saveHistoryOnce()
     }
 
-    private var isEnabled: Bool { cluster.level >= ClusterLevel.rollbackDetection }
+    private var isEnabled: Bool { cluster.map != nil }
     /// Whether the data directory is new or the controller has accepted it, and no peer has found a rollback. A peer's
     /// confirmation is not enough, because that peer may have missed everything since a copy was made.
     var isDirectoryConfirmed: Bool { (startedWithoutMap || gate.isConfirmedByController) && !cluster.isRolledBack }
@@ -129,8 +129,7 @@ final class RollbackGuard {
         startPosition = context.storage.appendedPosition
     }
 
-    /// Records and logs that this node was rolled back. The evidence is saved even if the data directory is a copy from
-    /// before cluster level 8, because the peer's message proves that the cluster has reached that level.
+    /// Records and logs that this node was rolled back.
     private func recordRollback(missingMark mark: JournalMark, reportedBy: NodeID) {
         history.lost = mark
         cluster.recordRollback(evidence: mark)

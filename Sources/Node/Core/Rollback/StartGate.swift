@@ -13,7 +13,7 @@ struct StartGate {
 
     private let startedAt: UInt64
     /// Whether the rollback check is skipped. It is skipped if the node starts without a map, because it has then cast
-    /// no votes, and below cluster level 8, where peers do not remember journal positions.
+    /// no votes.
     private let isExempt: Bool
     private let sameMachinePeers: Set<NodeID>
     private var unconfirmedPeers: Set<NodeID>

@@ -95,9 +95,7 @@ final class SystemReplica {
     }
 
     func receive(_ message: Message, _ header: Header, from node: NodeID) {
-        guard mayVote, admits(message), cluster.ensureStorageSupports(level: ClusterLevel.embeddedController) else {
-            return
-        }
+        guard mayVote, admits(message) else { return }
         step(.message(from: node, header, message))
     }
 

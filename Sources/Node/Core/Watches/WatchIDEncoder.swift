@@ -55,8 +55,7 @@ private struct CursorEncoder: Sendable {
         defer { saveIfDue(on: node) }
         if let last, last.cursor == cursor { return last.id }
         let full: [UInt8] = cursor.bytes
-        let fits: Bool = full.count <= Self.maximumBytes || node.level < ClusterLevel.watchContinuity
-        let bytes: [UInt8] = fits ? full : shorten(cursor, readOnlyToken: readOnlyToken)
+        let bytes: [UInt8] = full.count <= Self.maximumBytes ? full : shorten(cursor, readOnlyToken: readOnlyToken)
         let id: WatchIDEncoder.ID = (bytes, full.count)
         last = (cursor, id)
         return id

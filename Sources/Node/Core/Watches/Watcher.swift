@@ -16,7 +16,7 @@ final class Watcher {
     /// client usually lists the keys only once.
     private static let resetDelayMilliseconds: UInt64 = 1_000
     /// How long a watcher may stay ahead before it detaches. A feed reaches any valid position within this time. The
-    /// timeout is for invalid positions: a leader older than 0.5.0 may echo the position in a poll without checking it.
+    /// timeout is for invalid positions.
     private static let aheadTimeoutMilliseconds: UInt64 = 5_000
 
     let id: Int

@@ -213,7 +213,7 @@ extension Leadership {
             }
             unlockedKeys += transactions.unlock(open.entry.expected.map(\.key))
         }
-        if replica.sendsApply { sendApply(for: released, of: replica, in: &turn) }
+        sendApply(for: released, of: replica, in: &turn)
         if transactions.open.contains(where: { !$0.isListed }) { proposeTransactionRecord(of: &replica, in: &turn) }
         wake(unlockedKeys, of: &replica, in: &turn)
     }
@@ -226,7 +226,6 @@ extension Leadership {
         let key = proposals[sequence].key
         if transactions.withheldWrites[key]?.version == record.version { transactions.withheldWrites[key] = nil }
         proposals.release(sequence, now: turn.now)
-        guard replica.sendsApply else { return sendAndStore(key, record, .written, of: &replica, in: &turn) }
         proposals.markInFlight(key, sequence)
         replica.put(key, record, replacing: turn.store.version(of: key), store: &turn.store)
     }

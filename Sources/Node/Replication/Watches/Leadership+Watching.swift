@@ -191,7 +191,6 @@ extension Leadership {
     /// Starts the log before the first proposal, so that it can continue the previous leader's log.
     mutating func beginProvisionalChangeLog(of replica: inout ReplicaState) {
         replica.logTransfer.follow(ballot)
-        guard replica.logTransfer.isEnabled else { return }
         beginLog(now: electedAt)
         changeLog?.isProvisional = true
         inheritLog(of: &replica)
@@ -206,7 +205,7 @@ extension Leadership {
 
     /// Saves the log for the next leader, unless a proposal that the log lacks could still be committed.
     func saveLogForNextLeader(of replica: inout ReplicaState) {
-        guard replica.logTransfer.isEnabled, let changeLog, !changeLog.isProvisional,
+        guard let changeLog, !changeLog.isProvisional,
             changeLog.nextSequence == proposals.nextSequence
         else { return }
         // The size limit is derived from the `recentChanges` setting, so it is lower in a cluster with more partitions.

@@ -24,7 +24,6 @@ struct LogTransfer: Sendable {
     /// How long a new leader keeps watches waiting for the log, in milliseconds.
     static let timeout: UInt64 = 3_000
 
-    var isEnabled = false
     /// The ballot of the latest leader that this replica followed. The replica has stored nothing for a later leader.
     /// Unlike the promise, this ballot is not raised by a failed election.
     private var followedBallot: Ballot
@@ -68,7 +67,6 @@ struct LogTransfer: Sendable {
     }
 
     mutating func beginElection(_ ballot: Ballot, under membership: Membership) {
-        guard isEnabled else { return }
         election = Election(ballot: ballot, predecessor: followedBallot.node)
         receive(followedBallot, history(under: membership), from: ballot.node, for: ballot)
     }
