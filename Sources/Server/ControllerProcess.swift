@@ -2,6 +2,7 @@ import KVBackends
 package import KVConfiguration
 import KVController
 import KVControllerHTTP
+import KVEssentials
 import KVHTTP
 package import KVProtocols
 import KVSecurity

@@ -1,3 +1,4 @@
+import KVEssentials
 import KVMeasure
 
 extension BenchReport {
@@ -23,10 +24,10 @@ extension BenchReport {
             percentileText(0.999),
             BenchFormat.duration(nanoseconds: Double(latency.maximum)),
             storesBytes ? row.writeAmplification.map(BenchFormat.number) ?? "n/a" : "",
-            row.cell.mix.hasWrites ? row.storedKeys.map { BenchFormat.groupedDigits(Int64($0)) } ?? "n/a" : "",
-            row.cell.mix.hasWrites ? row.bytesPerKey.map(BenchFormat.bytes) ?? "n/a" : "",
-            row.privateMemoryGrowth.map(BenchFormat.bytes) ?? "n/a",
-            row.mappedMemoryGrowth.map(BenchFormat.bytes) ?? "n/a",
+            row.cell.mix.hasWrites ? row.storedKeys.map { Wording.groupedDigits(Int64($0)) } ?? "n/a" : "",
+            row.cell.mix.hasWrites ? row.bytesPerKey.map(Wording.bytes) ?? "n/a" : "",
+            row.privateMemoryGrowth.map(Wording.bytes) ?? "n/a",
+            row.mappedMemoryGrowth.map(Wording.bytes) ?? "n/a",
         ]
     }
 
@@ -41,7 +42,7 @@ extension BenchReport {
                 lines += [
                     "", "\(mix.rawValue), values of \(size) bytes, up to \(plan.keyCount(valueBytes: size)) keys",
                 ]
-                lines += BenchFormat.alignedTable([BenchReport.columns] + rows.map(columnValues))
+                lines += Wording.table(alignedRight: [BenchReport.columns] + rows.map(columnValues))
             }
         }
         return (lines + ["", BenchReport.purpose]).joined(separator: "\n") + "\n"

@@ -1,4 +1,5 @@
 package import FoundationEssentials
+import KVEssentials
 import KVMeasure
 import KVSystem
 
@@ -84,8 +85,8 @@ package struct LoadReport {
     }
 
     package var text: String {
-        var lines = facts.map { $0.0 + String(repeating: " ", count: max(1, 13 - $0.0.count)) + $0.1 }
-        lines += [""] + BenchFormat.alignedTable([LoadReport.columns] + rows) + warnings.map { "! \($0)" }
+        var lines = facts.map { Wording.padded($0.0, to: 12) + " " + $0.1 }
+        lines += [""] + Wording.table(alignedRight: [LoadReport.columns] + rows) + warnings.map { "! \($0)" }
         return lines.joined(separator: "\n") + "\n"
     }
 

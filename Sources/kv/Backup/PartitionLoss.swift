@@ -1,5 +1,5 @@
-import KVController
 import KVDocuments
+import KVEssentials
 import KVSnapshot
 
 /// The partitions that a recovery has lost, and that are not restored. A later snapshot looks complete, but cannot

@@ -1,3 +1,4 @@
+import KVEssentials
 import KVServer
 
 /// A human-readable table with aligned columns. Terminal control characters are escaped.
@@ -15,18 +16,9 @@ struct Table {
 
     /// The table as newline-terminated lines. The header is bold if colors are enabled.
     func text(hasColour: Bool) -> String {
-        let widths = header.indices.map { column in ([header] + rows).map { $0[column].count }.max() ?? 0 }
-        func line(_ row: [String]) -> String {
-            var line = ""
-            for (column, cell) in row.enumerated() {
-                line += cell
-                if column < row.count - 1 { line += String(repeating: " ", count: widths[column] - cell.count + 2) }
-            }
-            return line
-        }
-        let head = line(header.map { $0.uppercased() })
-        let first = hasColour ? "\u{1B}[1m\(head)\u{1B}[0m" : head
-        return ([first] + rows.map(line)).joined(separator: "\n") + "\n"
+        var lines: [String] = Wording.table([header.map { $0.uppercased() }] + rows)
+        if hasColour { lines[0] = "\u{1B}[1m\(lines[0])\u{1B}[0m" }
+        return lines.joined(separator: "\n") + "\n"
     }
 
     func print() {

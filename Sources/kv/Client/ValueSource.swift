@@ -1,6 +1,6 @@
 import ArgumentParser
 import Glibc
-import KVController
+import KVEssentials
 
 /// The source of the value for `kv put`.
 enum ValueSource: Hashable {

@@ -1,7 +1,7 @@
 import ArgumentParser
 import KVClient
 import KVDocuments
-import KVMeasure
+import KVEssentials
 import KVProtocols
 import KVServer
 
@@ -68,7 +68,7 @@ struct CompactBackend: AsyncParsableCommand {
             guard change.state == .finished else {
                 throw CommandFailure(.error, "\(name) was not compacted: \(change.error ?? change.state.rawValue)")
             }
-            let sizes = [change.bytesBefore, change.bytesAfter ?? 0].map { BenchFormat.bytes(Double(min($0, 1 << 62))) }
+            let sizes = [change.bytesBefore, change.bytesAfter ?? 0].map { Wording.bytes($0) }
             let conversion = change.from == change.to ? "" : ", and converted it from \(change.from) to \(change.to)"
             return Output.line(Terminal.printable("compacted \(name) from \(sizes[0]) to \(sizes[1])\(conversion)"))
         }

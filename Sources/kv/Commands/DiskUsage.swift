@@ -1,7 +1,7 @@
 import ArgumentParser
 import KVDocuments
+import KVEssentials
 import KVHTTP
-import KVMeasure
 import KVServer
 
 /// `kv du`
@@ -64,7 +64,7 @@ struct DiskUsage: AsyncParsableCommand {
     private func printTables(_ report: UsageTally.Report) {
         var groups = Table("size", "keys", "prefix")
         func add(_ name: String, keys: Int, bytes: Int) {
-            groups.add(ByteSize.text(bytes), BenchFormat.groupedDigits(Int64(keys)), name)
+            groups.add(Wording.bytes(bytes), Wording.groupedDigits(keys), name)
         }
         for group in report.prefixes { add(group.prefix, keys: group.keys, bytes: group.bytes) }
         let otherKeys: Int = report.prefixes.reduce(report.keys) { $0 - $1.keys }
@@ -75,7 +75,7 @@ struct DiskUsage: AsyncParsableCommand {
         groups.print()
         guard !report.largest.isEmpty else { return }
         var values = Table("size", "largest values")
-        for value in report.largest { values.add(ByteSize.text(value.size), value.key) }
+        for value in report.largest { values.add(Wording.bytes(value.size), value.key) }
         Output.line("")
         values.print()
     }

@@ -2,8 +2,8 @@ import ArgumentParser
 import FoundationEssentials
 import KVClient
 import KVConfiguration
-import KVController
 import KVDocuments
+import KVEssentials
 import KVProtocols
 import KVSecurity
 import KVServer

@@ -2,6 +2,7 @@ import ArgumentParser
 import KVClient
 import KVController
 import KVDocuments
+import KVEssentials
 import KVServer
 
 /// `kv recover`

@@ -1,5 +1,5 @@
 import ArgumentParser
-import KVController
+import KVEssentials
 import KVProtocols
 import KVSnapshot
 

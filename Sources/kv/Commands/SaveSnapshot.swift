@@ -1,8 +1,8 @@
 import ArgumentParser
 import FoundationEssentials
 import KVClient
-import KVController
 import KVDocuments
+import KVEssentials
 import KVProtocols
 import KVServer
 import KVSnapshot

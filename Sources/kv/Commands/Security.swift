@@ -1,8 +1,8 @@
 import ArgumentParser
 import FoundationEssentials
 import KVConfiguration
-import KVController
 import KVDocuments
+import KVEssentials
 import KVProtocols
 import KVSecurity
 

@@ -1,6 +1,6 @@
 import ArgumentParser
 import FoundationEssentials
-import KVController
+import KVEssentials
 import KVProtocols
 import KVServer
 import KVSnapshot

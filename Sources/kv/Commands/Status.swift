@@ -2,7 +2,7 @@ import ArgumentParser
 import KVClient
 import KVController
 import KVDocuments
-import KVMeasure
+import KVEssentials
 import KVServer
 
 /// `kv status`
@@ -164,7 +164,7 @@ extension NodeDocument {
 
     fileprivate func text(ofSize bytes: UInt64?) -> String {
         guard let bytes, hasCurrentMetrics else { return "-" }
-        return ByteSize.text(bytes)
+        return Wording.bytes(bytes)
     }
 }
 
@@ -178,7 +178,7 @@ extension NodesDocument {
             let isDrained = node.state == .draining && node.replicas == 0
             table.add(
                 node.name, isDrained ? "drained" : node.state.rawValue, node.address, node.backendText,
-                node.hasCurrentMetrics ? BenchFormat.groupedDigits(Int64(clamping: node.keys)) : "-",
+                node.hasCurrentMetrics ? Wording.groupedDigits(node.keys) : "-",
                 node.text(ofSize: node.bytesOnDisk), node.text(ofSize: node.bytesReserved),
                 node.text(ofSize: node.bytesFree),
                 String(node.replicas), String(node.leading),

@@ -1,7 +1,7 @@
 import ArgumentParser
 import KVClient
 import KVDocuments
-import KVMeasure
+import KVEssentials
 import KVServer
 
 /// `kv top`
@@ -95,6 +95,6 @@ struct Top: AsyncParsableCommand {
     private static func text(ofRate rate: Double) -> String {
         guard rate > 0 else { return "0" }
         return rate < 9.95
-            ? "\((rate * 10).rounded() / 10)" : BenchFormat.groupedDigits(Int64(min(rate, 1e15).rounded()))
+            ? "\((rate * 10).rounded() / 10)" : Wording.groupedDigits(Int64(min(rate, 1e15).rounded()))
     }
 }

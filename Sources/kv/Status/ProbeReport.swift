@@ -1,4 +1,5 @@
 import FoundationEssentials
+import KVEssentials
 import KVServer
 
 /// The results of `kv status --probe`.
@@ -41,7 +42,7 @@ struct ProbeReport: Sendable {
         var table = Table("probe", "url", "value", "write", "read")
         var errors: [String] = []
         for row in rows {
-            let size: String = row.bytes < 1_024 ? "\(row.bytes) B" : "\(row.bytes >> 10) KiB"
+            let size: String = Wording.bytes(row.bytes)
             table.add(row.node, row.url, size, row.write.text, row.read.text)
             for case let error? in [row.write.error, row.read.error] {
                 let line: String = Terminal.printable("  \(row.node): \(error)")

@@ -1,5 +1,5 @@
-import KVController
 import KVDocuments
+import KVEssentials
 import KVServer
 
 extension AdviceDocument {

@@ -1,5 +1,4 @@
 import ArgumentParser
-import KVMeasure
 import KVProtocols
 
 /// A size on the command line, such as `100`, `4KiB` or `1.5MiB`.
@@ -15,11 +14,6 @@ struct ByteSize: ExpressibleByArgument {
     }
 
     var defaultValueDescription: String { String(bytes) }
-
-    /// Formats a size for a table.
-    static func text(_ bytes: some BinaryInteger) -> String {
-        bytes < 1_024 ? "\(bytes) B" : BenchFormat.bytes(Double(bytes))
-    }
 
     /// Parses comma-separated sizes.
     static func parseList(_ text: String, option: String) throws -> [Int] {

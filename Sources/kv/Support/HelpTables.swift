@@ -1,3 +1,5 @@
+import KVEssentials
+
 /// Tables that both `kv help all` and the man page show.
 enum HelpTables {
     typealias Entries = [(term: String, meaning: String)]
@@ -23,7 +25,6 @@ enum HelpTables {
     /// - Parameter minimumWidth: the minimum width of the terms, to align several tables.
     static func text(_ entries: Entries, width minimumWidth: Int = 0) -> String {
         let width = entries.map(\.term.count).reduce(minimumWidth, max) + 2
-        return entries.map { "  \($0.term)\(String(repeating: " ", count: width - $0.term.count))\($0.meaning)" }
-            .joined(separator: "\n")
+        return entries.map { "  " + Wording.padded($0.term, to: width) + $0.meaning }.joined(separator: "\n")
     }
 }

@@ -1,6 +1,6 @@
 import ArgumentParser
 import Glibc
-import KVController
+import KVEssentials
 import KVServer
 
 /// The options of the commands that `kv undo` can reverse.

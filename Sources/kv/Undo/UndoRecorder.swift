@@ -1,6 +1,6 @@
 import FoundationEssentials
 import KVClient
-import KVController
+import KVEssentials
 import KVProtocols
 import KVServer
 import KVSnapshot

@@ -1,4 +1,5 @@
 import KVConfiguration
+import KVEssentials
 import KVServer
 import ServiceLifecycle
 
@@ -94,7 +95,6 @@ final class ClusterSupervisor: Service {
 
     /// Prints a message about a process, or a line of its output, to the terminal.
     private func printLine(_ name: String, _ line: String) {
-        let padding = String(repeating: " ", count: maximumNameLength - name.count)
-        Output.note("\(name)\(padding) | \(Terminal.printable(line))")
+        Output.note("\(Wording.padded(name, to: maximumNameLength)) | \(Terminal.printable(line))")
     }
 }

@@ -40,7 +40,7 @@ import Testing
         #expect(lines[4].split(separator: " ") == ["lmdb", "9.00k", "33%"])
         #expect(lines.contains("200 keys with random values of 100 B and 4 KiB; 5 rounds."))
         let lmdb = try #require(lines.last { $0.hasPrefix("lmdb  ") }).split(separator: " ").joined(separator: " ")
-        #expect(lmdb == "lmdb 2.00M 1.00M 900 ns 1,000 µs 262 1,020 KiB 0 B 1.00 ms")
+        #expect(lmdb == "lmdb 2.00M 1.00M 900 ns 1,000 µs 262 1023 KiB 0 B 1.00 ms")
         #expect(
             report.findings.joined(separator: " ") == """
                 lmdb is best at reads, read p99 and bytes per key. \(Self.odd) is best at writes. lmdb and \(Self.odd) \

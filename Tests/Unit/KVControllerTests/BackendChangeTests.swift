@@ -31,7 +31,7 @@ import Testing
         #expect(
             await messages(cluster) == [
                 "worker2 is changing its backend from lmdb to sqlite",
-                "worker2 has finished changing its backend from lmdb to sqlite: 3.0 MiB before, 1.5 KiB now",
+                "worker2 has finished changing its backend from lmdb to sqlite: 3 MiB before, 1.5 KiB now",
             ])
     }
 

@@ -1,4 +1,5 @@
 import KVDocuments
+import KVEssentials
 import KVProtocols
 import Testing
 

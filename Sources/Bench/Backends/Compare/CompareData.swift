@@ -1,4 +1,5 @@
 import FoundationEssentials
+import KVEssentials
 package import KVProtocols
 import KVMeasure
 
@@ -105,13 +106,13 @@ package struct CompareData: Sendable {
 
     /// Describes the data in a phrase, such as "50,000 keys with random values of 100 B".
     package var summary: String {
-        let keys = BenchFormat.groupedDigits(Int64(keyCount)) + (keyCount == 1 ? " key" : " keys")
+        let keys = Wording.groupedDigits(Int64(keyCount)) + (keyCount == 1 ? " key" : " keys")
         switch values {
         case .random(let sizes):
-            return "\(keys) with random values of \(CompareText.list(sizes.map { CompareText.size($0) }))"
+            return "\(keys) with random values of \(Wording.list(sizes.map { Wording.bytes($0) }))"
         case .sampled(let values):
             let mean = values.reduce(0) { $0 + $1.count } / keyCount
-            return "\(keys) from a snapshot, with values of \(CompareText.size(mean)) on average"
+            return "\(keys) from a snapshot, with values of \(Wording.bytes(mean)) on average"
         }
     }
 }

@@ -1,4 +1,5 @@
 import Glibc
+import KVEssentials
 package import KVProtocols
 import KVMeasure
 
@@ -54,7 +55,7 @@ package struct CompareDirectory: Sendable {
         guard needed <= free else {
             throw StorageError(
                 .full,
-                "the comparison needs up to \(BenchFormat.bytes(needed)), but only \(BenchFormat.bytes(free)) is "
+                "the comparison needs up to \(Wording.bytes(needed)), but only \(Wording.bytes(free)) is "
                     + "free; \(advice)", path: path)
         }
         // File systems without a fixed number of inodes report a total of 0.

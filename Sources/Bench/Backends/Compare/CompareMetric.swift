@@ -1,3 +1,4 @@
+import KVEssentials
 import KVMeasure
 
 /// A quantity by which backends are compared. The raw value is its field in the JSON output.
@@ -71,9 +72,9 @@ package enum CompareMetric: String, CaseIterable, Codable, Sendable {
         switch self {
         case .reads, .writes, .mixed, .cluster: CompareText.compactCount(value)
         case .bytesPerKey:
-            value < 100_000 ? BenchFormat.groupedDigits(Int64(value.rounded())) : CompareText.compactCount(value)
+            value < 100_000 ? Wording.groupedDigits(Int64(value.rounded())) : CompareText.compactCount(value)
         case .readLatency, .writeLatency, .openTime: BenchFormat.duration(nanoseconds: value)
-        case .afterDeletes, .memory: value < 1024 ? "\(Int(value)) B" : BenchFormat.bytes(value)
+        case .afterDeletes, .memory: Wording.bytes(value)
         }
     }
 }

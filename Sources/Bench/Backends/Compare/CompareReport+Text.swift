@@ -1,3 +1,4 @@
+import KVEssentials
 import KVMeasure
 
 extension CompareReport {
@@ -6,7 +7,7 @@ extension CompareReport {
     package var text: String {
         var paragraphs = [CompareText.wrapped(recommendation)]
         if !clusterRows.isEmpty {
-            paragraphs.append(BenchFormat.alignedTable([CompareReport.clusterHeadings] + clusterRows))
+            paragraphs.append(Wording.table(alignedRight: [CompareReport.clusterHeadings] + clusterRows))
             paragraphs.append(CompareText.wrapped(CompareReport.clusterLegend))
         }
         paragraphs.append(CompareText.wrapped(workloadSummary))
@@ -25,15 +26,14 @@ extension CompareReport {
     private var table: [String] {
         let headings = CompareMetric.displayed.map(\.heading)
         let cells = [headings.map(\.top), headings.map(\.bottom)] + rows.map(columnValues)
-        let metricLines = BenchFormat.alignedTable(cells.map { [""] + $0 })
+        let metricLines = Wording.table(alignedRight: cells.map { [""] + $0 })
         let names = ["", "backend"] + rows.map(label)
         let available = CompareText.width - (metricLines.first?.count ?? 0)
         let width = names.map(\.count).filter { $0 <= available }.max() ?? 0
         return zip(names, metricLines).flatMap { name, metricLine -> [String] in
             // A long name gets its own line.
-            if name.count > width { return [name, String(repeating: " ", count: width) + metricLine] }
-            let padding = String(repeating: " ", count: width - name.count)
-            return ["\(name)\(padding)\(metricLine)"]
+            name.count > width
+                ? [name, Wording.padded("", to: width) + metricLine] : [Wording.padded(name, to: width) + metricLine]
         }
     }
 }

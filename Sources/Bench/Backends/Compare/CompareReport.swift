@@ -1,3 +1,4 @@
+import KVEssentials
 import KVMeasure
 
 /// The results of `kv backend compare` and the conclusions from them. `text`, `html`, `svg` and `json()` present them.
@@ -97,8 +98,8 @@ package struct CompareReport: Sendable {
             let subject =
                 names.count == 1
                 ? "\(names[0]) is best at"
-                : names.count == rows.count ? "All tie on" : "\(CompareText.list(names)) tie for best at"
-            return "\(subject) \(CompareText.list(metrics))."
+                : names.count == rows.count ? "All tie on" : "\(Wording.list(names)) tie for best at"
+            return "\(subject) \(Wording.list(metrics))."
         }
         return scope + sentences
     }
@@ -119,7 +120,7 @@ package struct CompareReport: Sendable {
             return "\(start) It is the fastest\(exclusions.isEmpty ? "" : " of the ranked backends")."
         }
         let reason = recommendedBackend.isDefault ? "and it is the default" : "so the choice matters little"
-        return "\(start) It ties with \(CompareText.list(tied)), \(reason)."
+        return "\(start) It ties with \(Wording.list(tied)), \(reason)."
     }
 
     static let pasteHint = "Put this in each node's configuration, keeping the node's own path:"

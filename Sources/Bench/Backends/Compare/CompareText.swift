@@ -11,20 +11,6 @@ enum CompareText {
         return value >= 999.5 ? BenchFormat.number(value / 1e3) + "k" : BenchFormat.number(value)
     }
 
-    /// Formats a size. The result is exact if the size is a whole number of B, KiB or MiB.
-    static func size(_ bytes: Int) -> String {
-        for (unit, shift) in [("MiB", 20), ("KiB", 10)] where bytes >= 1 << shift {
-            return bytes.isMultiple(of: 1 << shift) ? "\(bytes >> shift) \(unit)" : BenchFormat.bytes(Double(bytes))
-        }
-        return "\(bytes) B"
-    }
-
-    /// Joins the items as "a, b and c".
-    static func list(_ items: [String]) -> String {
-        guard let last = items.last, items.count > 1 else { return items.joined() }
-        return items.dropLast().joined(separator: ", ") + " and " + last
-    }
-
     /// Escapes the control characters, which a terminal would interpret.
     static func printable(_ text: String) -> String {
         text.unicodeScalars.map { scalar -> String in

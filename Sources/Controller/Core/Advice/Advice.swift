@@ -1,4 +1,5 @@
 package import KVDocuments
+import KVEssentials
 import KVProtocols
 
 /// Builds the steps (instructions for the operator, with commands) that `kv status`, `kv recover` and the console

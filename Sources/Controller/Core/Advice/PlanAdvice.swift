@@ -1,4 +1,5 @@
 package import KVDocuments
+import KVEssentials
 import KVProtocols
 
 /// Describes the data loss of a planned recovery, and selects the steps that the operator must take before and after

@@ -1,4 +1,5 @@
 package import KVDocuments
+import KVEssentials
 import KVPlacement
 package import KVProtocols
 package import Logging

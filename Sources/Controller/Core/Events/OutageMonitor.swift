@@ -1,4 +1,5 @@
 import KVDocuments
+import KVEssentials
 import KVPlacement
 
 /// Logs the start and the end of each period in which some partition has no quorum of working replicas.

@@ -1,3 +1,4 @@
+import KVEssentials
 import KVPlacement
 import KVProtocols
 

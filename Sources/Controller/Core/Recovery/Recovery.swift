@@ -1,4 +1,5 @@
 import KVDocuments
+import KVEssentials
 import KVProtocols
 
 /// Detects that the controller's state is lost or outdated, and runs the two rounds that rebuild it from the nodes

@@ -1,4 +1,5 @@
 import KVDocuments
+import KVEssentials
 import KVProtocols
 
 /// A health reason: a stable code for scripts and a message for operators.

@@ -1,4 +1,5 @@
 import KVDocuments
+import KVEssentials
 import KVProtocols
 
 /// Finds unfinished snapshot restores in the audit trail. Only the client that runs a restore knows its outcome, and a

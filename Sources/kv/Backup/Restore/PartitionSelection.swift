@@ -1,4 +1,4 @@
-import KVController
+import KVEssentials
 import KVProtocols
 
 /// The partitions of the target cluster that a restore is limited to.

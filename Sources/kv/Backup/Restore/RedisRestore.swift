@@ -1,5 +1,5 @@
 import KVClient
-import KVController
+import KVEssentials
 import KVProtocols
 import KVSnapshot
 

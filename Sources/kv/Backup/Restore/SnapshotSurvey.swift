@@ -1,4 +1,5 @@
 import KVController
+import KVEssentials
 import KVProtocols
 import KVServer
 import KVSnapshot

@@ -1,11 +1,7 @@
-import KVProtocols
-
-/// Formats quantities for messages.
+/// Formats quantities for messages and reports.
 package enum Wording {
-    static func partitions(_ count: Int) -> String { "\(count) \(count == 1 ? "partition" : "partitions")" }
-
     /// `a`, `a and b`, or `a, b and c`.
-    static func list(_ names: [String]) -> String {
+    package static func list(_ names: [String]) -> String {
         guard let last = names.last, names.count > 1 else { return names.first ?? "" }
         return names.dropLast().joined(separator: ", ") + " and " + last
     }
@@ -39,28 +35,29 @@ package enum Wording {
         return ranges
     }
 
-    /// A label that identifies the partitions of a restore in the audit trail. A node accepts at most 32 characters, so
-    /// a longer list is truncated and ends in a checksum.
-    package static func label(ofPartitions numbers: [Int]) -> String {
-        let text: String = ranges(numbers, separator: ",")
-        return text.count <= 32 ? text : "\(text.prefix(23))~\(String(CRC32C.checksum(Array(text.utf8)), radix: 16))"
-    }
-
-    /// Quotes the text, if necessary, as one word of a POSIX shell.
-    package static func shellQuoted(_ text: String) -> String {
-        let isPlain: Bool = text.unicodeScalars.allSatisfy {
-            $0.isASCII && ($0.properties.isAlphabetic || "0123456789-_./:,@%+=".unicodeScalars.contains($0))
+    /// Formats an integer with commas between groups of three digits.
+    package static func groupedDigits(_ value: some BinaryInteger) -> String {
+        var remaining = String(value.magnitude)[...]
+        var groups: [Substring] = []
+        while remaining.count > 3 {
+            groups.append(remaining.suffix(3))
+            remaining = remaining.dropLast(3)
         }
-        guard !isPlain || text.isEmpty else { return text }
-        // Compare scalars, because a quote can combine with the next scalar into one character.
-        return "'" + text.unicodeScalars.map { $0 == "'" ? "'\\''" : String($0) }.joined() + "'"
+        return (value < 0 ? "-" : "") + ([remaining] + groups.reversed()).joined(separator: ",")
     }
 
-    package static func bytes(_ count: UInt64) -> String {
-        let (unit, shift) = count >= 1 << 30 ? ("GiB", 30) : count >= 1 << 20 ? ("MiB", 20) : ("KiB", 10)
-        let tenths = UInt64((Double(count) / Double(1 << shift) * 10).rounded())
-        return "\(tenths / 10).\(tenths % 10) \(unit)"
+    /// Formats a size with at least three significant digits and no trailing zeros: `18 B`, `1.5 KiB`, `1000 MiB`.
+    package static func bytes(_ count: Double) -> String {
+        var (value, unit) = (count, "B")
+        for larger in ["KiB", "MiB", "GiB", "TiB", "PiB"] where abs(value) >= 1023.5 {
+            (value, unit) = (value / 1024, larger)
+        }
+        let scale: Double = abs(value) >= 100 ? 1 : abs(value) >= 10 ? 10 : 100
+        let rounded: Double = (value * scale).rounded() / scale
+        return "\(Int(exactly: rounded)?.description ?? rounded.description) \(unit)"
     }
+
+    package static func bytes(_ count: some BinaryInteger) -> String { bytes(Double(count)) }
 
     /// Formats a duration, such as `0.4 s`, `65 s`, `12 min`, `5 h` or `3 days`.
     package static func duration(_ milliseconds: Int) -> String {
