@@ -28,12 +28,11 @@ struct KeyEndpoint {
         }
         var body = ByteBuffer()
         if let limit = keyRequest.bodyLimit(bodyLimits) { body = try await request.body.collect(upTo: limit) }
-        let (operation, keepsExpiry) = try await WorkOffloading.run(bytes: body.readableBytes) {
+        let operation = try await WorkOffloading.run(bytes: body.readableBytes) {
             try keyRequest.parseOperation(body)
         }
         let (result, path) = try await service.execute(
-            operation, keepsExpiry: keepsExpiry, allowsAnyExpiry: keyRequest.expiresAt != nil,
-            isTraced: keyRequest.isTraced,
+            operation, allowsAnyExpiry: keyRequest.expiresAt != nil, isTraced: keyRequest.isTraced,
             timeout: keyRequest.timeout, as: request.grant, lease: request.responseLease)
         return try await WorkOffloading.run(bytes: result.outcome.valueBytes) {
             try keyRequest.prepareResponse(of: result, to: operation, path: path, by: service.name).response

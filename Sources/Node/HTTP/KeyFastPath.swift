@@ -32,14 +32,13 @@ struct KeyFastPath: FastPath {
             if let limit = request.bodyLimit(bodyLimits), body.readableBytes > limit {
                 throw .bodyTooLarge(limit: limit)
             }
-            let (operation, keepsExpiry) = try request.parseOperation(body)
+            let operation = try request.parseOperation(body)
             let responder = Responder(
                 service: service, request: request, operation: operation,
                 readOnlyTokenName: head.grant.readOnlyTokenName,
                 requestID: requestID, completion: completion)
             do throws(ServiceError) {
-                try service.submit(
-                    operation, keepsExpiry: keepsExpiry, timeout: request.timeout, as: head.grant, to: responder)
+                try service.submit(operation, timeout: request.timeout, as: head.grant, to: responder)
             } catch {
                 throw Problem(error)
             }

@@ -139,18 +139,19 @@ struct KeyRequest {
         }
     }
 
-    /// Parses the body. Returns the operation, and whether its value keeps the previous value's expiry.
+    /// Parses the body.
     /// - Throws: 400 or 415 for an invalid body or condition.
-    func parseOperation(_ body: ByteBuffer) throws(Problem) -> (operation: Operation, keepsExpiry: Bool) {
+    func parseOperation(_ body: ByteBuffer) throws(Problem) -> Operation {
         switch verb {
-        case .get: return (.get(key), false)
-        case .delete: return (.delete(key, try Condition(ifMatch: ifMatch, ifNoneMatch: ifNoneMatch)), false)
+        case .get: return .get(key)
+        case .delete: return .delete(key, try Condition(ifMatch: ifMatch, ifNoneMatch: ifNoneMatch))
         case .put:
             let condition = try Condition(ifMatch: ifMatch, ifNoneMatch: ifNoneMatch)
             let body = try ValueBody(body, type: mediaType, queryTTL: ttl)
-            let expiry: UInt64 = expiresAt ?? TimeToLive.expiry(body.ttl)
-            return (.put(key, value: body.value, expiresAt: expiry, condition), keepsExpiry || body.keepsExpiry)
-        case .increment: return (try parseIncrement(body), false)
+            let expiry: UInt64 =
+                keepsExpiry || body.keepsExpiry ? Operation.keptExpiry : expiresAt ?? TimeToLive.expiry(body.ttl)
+            return .put(key, value: body.value, expiresAt: expiry, condition)
+        case .increment: return try parseIncrement(body)
         }
     }
 

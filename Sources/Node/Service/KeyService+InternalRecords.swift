@@ -10,12 +10,12 @@ extension KeyService {
 
     @usableFromInline
     func submitAfterRootCheck(
-        _ operation: Operation, _ keepsExpiry: Bool, _ timeout: Int, _ grant: Grant, _ receiver: any ResultReceiver
+        _ operation: Operation, _ timeout: Int, _ grant: Grant, _ receiver: any ResultReceiver
     ) throws(ServiceError) {
         try rules.check(operation, timeout: timeout, grant)
         rules.internalRecords.checkRoots(of: [operation], timeout: timeout, grant, onError: { receiver.receive($0) }) {
             (checked: Grant) throws(ServiceError) in
-            try self.submit(operation, keepsExpiry: keepsExpiry, timeout: timeout, as: checked, to: receiver)
+            try self.submit(operation, timeout: timeout, as: checked, to: receiver)
         }
     }
 }

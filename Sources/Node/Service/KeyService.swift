@@ -83,21 +83,19 @@ public final class KeyService: Sendable {
 
     // MARK: Single keys
 
-    /// Runs a get, put, delete or increment, and passes the result to `receiver`. No task is created unless
-    /// `keepsExpiry` is set.
+    /// Runs a get, put, delete or increment, and passes the result to `receiver`. No task is created.
     ///
     /// This method is inlinable, so that the receiver is stored in the completion closure that the node needs anyway,
     /// and is called directly.
-    /// - Parameter keepsExpiry: whether a put keeps the expiry of the value that it replaces.
     @inlinable
     public func submit(
-        _ operation: Operation, keepsExpiry: Bool = false, timeout: Int, as grant: Grant,
+        _ operation: Operation, timeout: Int, as grant: Grant,
         to receiver: some ResultReceiver
     ) throws(ServiceError) {
         guard !needsRootCheck(operation, grant) else {
-            return try submitAfterRootCheck(operation, keepsExpiry, timeout, grant, receiver)
+            return try submitAfterRootCheck(operation, timeout, grant, receiver)
         }
-        try start(operation, keepsExpiry, timeout, grant) { result in
+        try start(operation, timeout, grant) { result in
             guard let large = self.reserveIfLarge(result, grant) else { return receiver.receive(result, lease: nil) }
             receiver.receive(large.result, lease: large.lease)
         }
@@ -105,13 +103,11 @@ public final class KeyService: Sendable {
 
     @usableFromInline
     func start(
-        _ operation: Operation, _ keepsExpiry: Bool, _ timeout: Int, _ grant: Grant,
+        _ operation: Operation, _ timeout: Int, _ grant: Grant,
         completion: @escaping @Sendable (OperationResult) -> Void
     ) throws(ServiceError) {
         try rules.check(operation, timeout: timeout, grant)
-        guard keepsExpiry else { return node.submit(operation, timeoutMilliseconds: timeout, completion: completion) }
-        let write = KeyWrite(node: node, operation: operation, keepsExpiry: true, isTraced: false, timeout: timeout)
-        Task { completion(await write.run().result) }
+        node.submit(operation, timeoutMilliseconds: timeout, completion: completion)
     }
 
     @usableFromInline
@@ -125,7 +121,7 @@ public final class KeyService: Sendable {
     /// - Parameter allowsAnyExpiry: lifts the limit on a put's TTL, which Redis keys in a restore can exceed.
     /// - Parameter isTraced: whether to report when each replica stored a write, which only the leader can do.
     package func execute(
-        _ operation: Operation, keepsExpiry: Bool = false, allowsAnyExpiry: Bool = false, isTraced: Bool = false,
+        _ operation: Operation, allowsAnyExpiry: Bool = false, isTraced: Bool = false,
         timeout: Int, as grant: Grant, lease: MemoryLease
     ) async throws(ServiceError) -> (result: OperationResult, path: WritePath?) {
         if allowsAnyExpiry, case .put(let key, let value, _, let condition) = operation {
@@ -137,9 +133,8 @@ public final class KeyService: Sendable {
             return (await node.read(key, timeout: timeout) { lease.reserveOrReject($0) }, nil)
         }
         try await rules.internalRecords.checkRoots(of: CollectionOfOne(operation), timeout: timeout, grant)
-        let write = KeyWrite(
-            node: node, operation: operation, keepsExpiry: keepsExpiry, isTraced: isTraced, timeout: timeout)
-        return await write.run()
+        guard isTraced else { return (await node.execute(operation, timeoutMilliseconds: timeout), nil) }
+        return await node.trace(operation, timeoutMilliseconds: timeout)
     }
 
     /// Changes the expiry of an existing key, which gives the key a new version.

@@ -11,50 +11,29 @@ import Testing
     private static let new = Array("new".utf8)
     private static let written = Outcome.written(.two, acks: 2, required: 2, value: nil)
 
-    @Test func `keep_ttl keeps the expiry of the value that is actually replaced`() async throws {
-        try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            let later = Record(key: .of("a"), version: .two, value: [1], expiresAt: 9_000)
-            node.script.withLock {
-                $0.first = [
-                    .value(.of("a", [1], expiresAt: 8_000)), .conditionFailed(current: .two), .value(later),
-                    Self.written,
-                ]
-            }
-            #expect(try await http.json("PUT", "/kv/a", Self.body).status == 200)
-            #expect(
-                node.operations == [
-                    .get(.of("a")), .put(.of("a"), value: Self.new, expiresAt: 8_000, .version([.one])),
-                    .get(.of("a")), .put(.of("a"), value: Self.new, expiresAt: 9_000, .version([.two])),
-                ])
-        }
-    }
-
-    @Test func `a new key has no expiry`() async throws {
-        try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.script.withLock { $0.first = [.absent, Self.written] }
-            #expect(try await http.json("PUT", "/kv/a", Self.body).status == 200)
-            #expect(node.operations.last == .put(.of("a"), value: Self.new, expiresAt: 0, .absent))
-        }
-    }
-
     @Test(arguments: [
-        (["If-Match": "\"3.2.18\""], Outcome.value(.of("a", [1]))), (["If-Match": "*"], .absent),
-        (["If-None-Match": "*"], .value(.of("a", [1]))),
+        ([:], Condition.none), (["If-Match": "\"\(Version.two)\""], .version([.two])), (["If-Match": "*"], .present),
+        (["If-None-Match": "*"], .absent),
     ])
-    func `a condition that does not hold writes nothing`(_ headers: [String: String], _ found: Outcome) async throws {
+    func `keep_ttl is one put that asks the leader to keep the expiry`(
+        _ headers: [String: String], _ condition: Condition
+    ) async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.script.withLock { $0.first = [found] }
-            let headers = headers.merging(["Content-Type": "application/json"]) { first, _ in first }
-            #expect(try await http("PUT", "/kv/a", headers, body: Self.body).status == 412)
-            #expect(node.operations == [.get(.of("a"))])
+            node.respond(Self.written)
+            let json = headers.merging(["Content-Type": "application/json"]) { first, _ in first }
+            let raw = headers.merging(["Content-Type": "application/octet-stream"]) { first, _ in first }
+            #expect(try await http("PUT", "/kv/a", json, body: Self.body).status == 200)
+            #expect(try await http("PUT", "/kv/a?keep_ttl=true", raw, body: "new").status == 200)
+            let put = KVReplication.Operation.put(.of("a"), value: Self.new, expiresAt: .max, condition)
+            #expect(node.operations == [put, put])
         }
     }
 
     @Test func `an unknown outcome is reported and not retried`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
-            node.script.withLock { $0.first = [.value(.of("a", [1])), .unknown(acked: 1, required: 2)] }
+            node.respond(.unknown(acked: 1, required: 2))
             #expect(try await http.json("PUT", "/kv/a", Self.body).status == 504)
-            #expect(node.operations.count == 2)
+            #expect(node.operations.count == 1)
         }
     }
 

@@ -131,7 +131,7 @@ struct Fixture {
 
     @discardableResult
     func run(
-        _ operation: Operation, via entry: Entry, keepsExpiry: Bool = false, timeout: Int = 60_000,
+        _ operation: Operation, via entry: Entry, timeout: Int = 60_000,
         as grant: Grant = .everything
     ) async throws -> Outcome? {
         switch entry {
@@ -140,14 +140,14 @@ struct Fixture {
                 (continuation: CheckedContinuation<Outcome, any Error>) in
                 do {
                     let receiver = Receiver(continuation: continuation)
-                    try service.submit(operation, keepsExpiry: keepsExpiry, timeout: timeout, as: grant, to: receiver)
+                    try service.submit(operation, timeout: timeout, as: grant, to: receiver)
                 } catch {
                     continuation.resume(throwing: error)
                 }
             }
         case .execute:
             return try await service.execute(
-                operation, keepsExpiry: keepsExpiry, timeout: timeout, as: grant, lease: lease
+                operation, timeout: timeout, as: grant, lease: lease
             ).result.outcome
         case .batch: return try await service.batch([operation], timeout: timeout, as: grant, lease: lease)[0]?.outcome
         case .then: return try await transact(then: [operation], timeout: timeout, as: grant)

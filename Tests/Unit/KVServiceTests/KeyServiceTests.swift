@@ -8,18 +8,6 @@ import Synchronization
 import Testing
 
 @Suite struct KeyServiceTests {
-    @Test(arguments: [Entry.submit, .execute])
-    func `keeping an expiry retries a conflict but not an unknown outcome`(_ entry: Entry) async throws {
-        let unknown = Outcome.unknown(acked: 1, required: 2)
-        let outcomes: [Outcome] = [
-            .absent, .conditionFailed(current: version(2)), .value(record(sequence: 2, expiresAt: 9)), unknown,
-        ]
-        let fixture = Fixture(.init(outcomes: outcomes))
-        #expect(try await fixture.run(put("a"), via: entry, keepsExpiry: true) == unknown)
-        let get = Operation.get(key("a"))
-        #expect(fixture.operations == [get, put("a", .absent), get, put("a", expiresAt: 9, .version([version(2)]))])
-    }
-
     @Test(arguments: Entry.allCases) func `an exhausted budget rejects only large values`(_ entry: Entry) async throws {
         let fixture = Fixture(.init(outcomes: [.value(record(bytes: 70_000)), .value(record())]), responseBytes: 0)
         #expect(try await fixture.run(.get(key("a")), via: entry) == .rejected(.overloaded))

@@ -26,7 +26,9 @@ func expectError(
             }
         }
         await expectError(.forbidden) { try await fixture.run(.get(key("jobs")), via: entry, as: jobs) }
-        await expectError(.forbidden) { try await fixture.run(put("a"), via: entry, keepsExpiry: true, as: reader) }
+        await expectError(.forbidden) {
+            try await fixture.run(put("a", expiresAt: Operation.keptExpiry), via: entry, as: reader)
+        }
         let nested = Operation.transaction(Transaction(tests: [], then: [put("jobs/1"), put("z")], otherwise: []))
         for operation in [nested, .barrier] {
             await expectError(.badParameter) { try await fixture.run(operation, via: entry, as: jobs) }

@@ -99,8 +99,7 @@ struct LocalConnection: StoreConnection {
         var (seconds, expiresAt): (Double?, UInt64?) = (nil, nil)
         switch lifetime {
         case .unlimited: break
-        case .keepExisting:
-            return try await putKeepingExpiry(.put(key, value: value, expiresAt: 0, Condition(condition)))
+        case .keepExisting: expiresAt = Operation.keptExpiry
         case .ttl(let ttl): seconds = try Arguments.ttlSeconds(ttl)
         case .until(let time): expiresAt = time
         }
@@ -108,23 +107,6 @@ struct LocalConnection: StoreConnection {
             .put(key, value: value, expiresAt: expiresAt ?? TimeToLive.expiry(seconds), Condition(condition))
         }
         return try unwrapResultField(result.version)
-    }
-
-    /// Runs a put that keeps the key's expiry. Like the HTTP API, it uses a read followed by a compare-and-swap,
-    /// because that works at every cluster level, whereas `Operation.keptExpiry` does not.
-    private func putKeepingExpiry(_ operation: Operation) async throws(StoreError) -> Version {
-        try await retrying(isWrite: true) { attempt throws(StoreError) in
-            let (operationResult, _) = try await attempt.listener.perform(isWrite: true, within: attempt.timeout) {
-                service throws(ServiceError) in
-                try await service.execute(
-                    operation, keepsExpiry: true, allowsAnyExpiry: false, isTraced: false,
-                    timeout: attempt.nodeTimeoutMilliseconds, as: Self.hostGrant,
-                    lease: MemoryLease(service.responseBudget))
-            }
-            let result = BatchResult(operationResult.outcome, of: operation, isSingleCall: true)
-            if let error = result.error { throw error }
-            return try unwrapResultField(result.version)
-        }
     }
 
     func delete(_ key: String, _ condition: StoreClient.Condition) async throws(StoreError) {
