@@ -1,5 +1,6 @@
 import Glibc
 import KVProtocols
+import SystemPackage
 
 /// A temporary directory for one store of a benchmark. The owner calls `remove()` when the benchmark is done.
 struct BenchDirectory: Sendable {
@@ -11,7 +12,7 @@ struct BenchDirectory: Sendable {
         guard mkdtemp(&template) != nil else {
             throw StorageError(
                 .io, "cannot create a benchmark directory; pass an existing, writable directory with --path",
-                cause: String(cString: strerror(errno)), path: parent)
+                cause: Errno(rawValue: errno).description, path: parent)
         }
         path = template.withUnsafeBytes { String(decoding: $0.prefix { $0 != 0 }, as: UTF8.self) }
     }
@@ -58,6 +59,6 @@ struct BenchDirectory: Sendable {
     }
 
     private static func errnoError(_ problem: String, _ path: String) -> StorageError {
-        StorageError(.io, "a benchmark directory \(problem)", cause: String(cString: strerror(errno)), path: path)
+        StorageError(.io, "a benchmark directory \(problem)", cause: Errno(rawValue: errno).description, path: path)
     }
 }

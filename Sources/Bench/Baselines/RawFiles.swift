@@ -3,6 +3,7 @@ import Glibc
 import KVBackendBench
 import KVProtocols
 import Synchronization
+import SystemPackage
 
 /// The baseline for the file backend. It makes the minimal system calls for a durable store with one file per key, in
 /// the file backend's layout. It is the checked baseline if `verifiesReads` is set, and otherwise the raw baseline (see
@@ -36,7 +37,7 @@ final class RawFiles: BenchTarget {
     static func check<Number: SignedInteger>(
         _ result: Number, _ call: String, _ path: String
     ) throws(StorageError) -> Number {
-        guard result >= 0 else { throw Baselines.failure(call, String(cString: strerror(errno)), path) }
+        guard result >= 0 else { throw Baselines.failure(call, Errno(rawValue: errno).description, path) }
         return result
     }
 

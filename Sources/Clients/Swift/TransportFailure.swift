@@ -4,6 +4,7 @@ import Glibc
 internal import NIOCore
 internal import NIOPosix
 internal import NIOSSL
+import SystemPackage
 
 /// Why a request got no complete response from a server.
 package struct TransportFailure: Error, Hashable {
@@ -91,7 +92,7 @@ package struct TransportFailure: Error, Hashable {
     }
 
     private static func reason(of error: IOError) -> String {
-        String(cString: strerror(error.errnoCode)).lowercased()
+        Errno(rawValue: error.errnoCode).description.lowercased()
     }
 
     /// The errors for a malformed address. They are permanent, because a retry would use the same address.

@@ -1,5 +1,6 @@
 import Glibc
 public import KVProtocols
+import SystemPackage
 
 extension ClusterConfiguration {
     /// Reads a file and validates it as `load(text:)` does. `path` is relative to the working directory. Blocks.
@@ -48,5 +49,5 @@ extension ClusterConfiguration {
         return text
     }
 
-    private static func systemMessage(_ code: Int32) -> String { String(cString: strerror(code)) }
+    private static func systemMessage(_ code: Int32) -> String { Errno(rawValue: code).description }
 }

@@ -1,4 +1,5 @@
 internal import Glibc
+import SystemPackage
 
 /// A server cannot listen on its address. `description` gives the address, the cause and the fix.
 public struct HTTPServerError: Error, Hashable, Sendable, CustomStringConvertible {
@@ -23,7 +24,7 @@ public struct HTTPServerError: Error, Hashable, Sendable, CustomStringConvertibl
         case EADDRNOTAVAIL:
             return "\(host) is not an address of this machine; configure another listen address"
         default:
-            return "cannot listen on \(address): \(String(cString: strerror(errno)))"
+            return "cannot listen on \(address): \(Errno(rawValue: errno))"
         }
     }
 }

@@ -2,6 +2,7 @@ internal import FoundationEssentials
 internal import Glibc
 internal import KVProtocols
 internal import KVSystem
+import SystemPackage
 
 /// Writes and checks files that hold secrets, such as private keys and tokens. Only their owner should read them.
 enum SecretFile {
@@ -24,7 +25,7 @@ enum SecretFile {
         func failure(_ path: String) -> SecurityError {
             // The next run would take an incomplete file for an existing credential.
             defer { for path in newPaths { unlink(path) } }
-            return SecurityError(path: path, "cannot be written: \(String(cString: strerror(errno)))")
+            return SecurityError(path: path, "cannot be written: \(Errno(rawValue: errno))")
         }
         var descriptors: [Int32] = []
         defer { for descriptor in descriptors { close(descriptor) } }
@@ -78,7 +79,7 @@ enum SecretFile {
             let problem =
                 errno == ENOENT
                 ? "is missing; check the path, or run `kv security init` if the cluster has no certificates yet"
-                : String(cString: strerror(errno))
+                : Errno(rawValue: errno).description
             throw SecurityError(path: path, problem)
         }
         guard access(path, R_OK) == 0 else {

@@ -4,6 +4,7 @@ internal import KVProtocols
 internal import Logging
 internal import NIOCore
 internal import NIOPosix
+import SystemPackage
 
 /// Reports link failures to operators: the log gets one entry when a link goes down, and one when it is up again.
 extension PeerHub {
@@ -89,7 +90,7 @@ extension PeerHub {
         case let error as NIOConnectionError:
             error.connectionErrors.last.map { failureDescription(for: $0.error) } ?? "the peer has no address"
         case let error as IOError:
-            String(cString: strerror(error.errnoCode)).lowercased()
+            Errno(rawValue: error.errnoCode).description.lowercased()
         case ChannelError.connectTimeout:
             "the connection timed out"
         default:

@@ -1,6 +1,7 @@
 import KVEssentials
 import KVProtocols
 import KVSnapshot
+import SystemPackage
 
 /// Buffers the backup pages (batches of records) of one partition until its scan is complete: the first 32 MiB in
 /// memory, and the rest in a temporary file.
@@ -18,12 +19,14 @@ final class PageSpool {
 
     init(directory: String) { self.directory = directory }
 
+    deinit { try? file?.close() }
+
     func append(_ page: [UInt8]) throws {
         totalBytes += page.count
         guard totalBytes > Self.memoryLimitBytes else { return pagesInMemory.append(page) }
         do {
-            file = try file ?? FileDescriptor(temporaryIn: directory)
-            try file?.write(page)
+            file = try file ?? .temporary(in: directory)
+            try file?.writeAll(page)
         } catch {
             throw failure(error.reason)
         }
@@ -48,7 +51,7 @@ final class PageSpool {
     func replay(_ body: ([UInt8]) throws -> Void) throws {
         for page in pagesInMemory { try body(page) }
         guard let file else { return }
-        do { try file.rewind() } catch { throw failure(error.reason) }
+        do { try file.seek(offset: 0, from: .start) } catch { throw failure(error.reason) }
         for length in pageLengthsInFile {
             let page: [UInt8]
             do { page = try file.read(upTo: length) } catch { throw failure(error.reason) }

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Glibc
 import KVEssentials
+import SystemPackage
 
 /// The source of the value for `kv put`.
 enum ValueSource: Hashable {
@@ -37,12 +38,12 @@ enum ValueSource: Hashable {
         case .text(let text): return RawArguments.bytes(of: text)
         case .standardInput: return try ValueSource.read(STDIN_FILENO, "standard input")
         case .file(let path):
-            let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-            guard descriptor >= 0 else {
-                throw CommandFailure(.error, "cannot open \(path): \(String(cString: strerror(errno)))")
+            let file: FileDescriptor
+            do { file = try .open(reading: path) } catch {
+                throw CommandFailure(.error, "cannot open \(path): \(error)")
             }
-            defer { close(descriptor) }
-            return try ValueSource.read(descriptor, path)
+            defer { close(file.rawValue) }
+            return try ValueSource.read(file.rawValue, path)
         }
     }
 
@@ -58,19 +59,13 @@ enum ValueSource: Hashable {
     }
 
     private static func read(_ descriptor: Int32, _ name: String) throws(CommandFailure) -> [UInt8] {
-        var bytes: [UInt8] = []
-        var chunk = [UInt8](repeating: 0, count: 64 << 10)
-        while true {
-            let count = Glibc.read(descriptor, &chunk, chunk.count)
-            if count < 0, errno == EINTR { continue }
-            guard count >= 0 else {
-                throw CommandFailure(.error, "cannot read \(name): \(String(cString: strerror(errno)))")
-            }
-            if count == 0 { return bytes }
-            bytes += chunk[..<count]
-            guard bytes.count <= maximumLength else {
-                throw CommandFailure(.error, "\(name) exceeds the maximum value size of \(maximumLength) bytes")
-            }
+        let bytes: [UInt8]
+        do { bytes = try FileDescriptor(rawValue: descriptor).read(upTo: maximumLength + 1) } catch {
+            throw CommandFailure(.error, "cannot read \(name): \(error)")
         }
+        guard bytes.count <= maximumLength else {
+            throw CommandFailure(.error, "\(name) exceeds the maximum value size of \(maximumLength) bytes")
+        }
+        return bytes
     }
 }

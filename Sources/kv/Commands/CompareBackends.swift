@@ -5,6 +5,7 @@ import KVBackendBench
 import KVProtocols
 import KVServer
 import KVSnapshot
+import SystemPackage
 
 /// `kv backend compare`
 struct CompareBackends: AsyncParsableCommand {
@@ -178,7 +179,7 @@ struct CompareBackends: AsyncParsableCommand {
             throw CommandFailure(.error, "cannot write \(file): it is a directory")
         }
         guard access(parent, W_OK | X_OK) == 0 else {
-            throw CommandFailure(.error, "cannot write \(file): \(String(cString: strerror(errno)))")
+            throw CommandFailure(.error, "cannot write \(file): \(Errno(rawValue: errno))")
         }
     }
 }

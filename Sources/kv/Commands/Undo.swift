@@ -7,6 +7,7 @@ import KVEssentials
 import KVProtocols
 import KVServer
 import KVSnapshot
+import SystemPackage
 
 /// `kv undo`
 struct Undo: AsyncParsableCommand {
@@ -86,7 +87,8 @@ struct Undo: AsyncParsableCommand {
         var table = Table("time", "cluster", "keys", "command", "file")
         for path in try UndoDirectory().pendingPaths() {
             do {
-                let head: SnapshotHead = try SnapshotReader(read: FileDescriptor(reading: path).read).head
+                let file = try FileDescriptor.open(reading: path)
+                let head: SnapshotHead = try file.closeAfter { try SnapshotReader(read: file.read(upTo:)).head }
                 table.add(
                     head.createdText, head.name, String(head.undo?.written.count ?? 0), head.undo?.command ?? "", path)
             } catch {

@@ -1,5 +1,6 @@
 import Glibc
 import KVServer
+import SystemPackage
 
 /// Hands a new token to the user.
 enum TokenDelivery {
@@ -12,7 +13,7 @@ enum TokenDelivery {
         guard Terminal.writeAll(Array((token + "\n").utf8), to: STDOUT_FILENO),
             fsync(STDOUT_FILENO) == 0 || [EINVAL, EROFS, ENOTSUP].contains(errno)
         else {
-            let reason = String(cString: strerror(errno))
+            let reason = Errno(rawValue: errno)
             throw CommandFailure(
                 .error,
                 "cannot write the new token to standard output: \(reason). The existing tokens stay valid; repeat the "

@@ -7,6 +7,7 @@ import KVProtocols
 import KVServer
 import KVSystem
 import Synchronization
+import SystemPackage
 
 /// The user's command in `kv lock` or `kv session`. It runs under a watchdog process, which stops it if its lease is
 /// not renewed in time. This class takes over the signal handling of the `kv` process.
@@ -33,7 +34,7 @@ final class GuardedCommand: Sendable {
         var failure = kv_watchdog_create(&watchdog, arguments, Int64(grace / .milliseconds(1)))
         if failure == 0 { failure = kv_signals_catch() }
         guard failure == 0 else {
-            throw CommandFailure(.error, "cannot start the watchdog process: \(String(cString: strerror(failure)))")
+            throw CommandFailure(.error, "cannot start the watchdog process: \(Errno(rawValue: failure))")
         }
         self.watchdog = watchdog
         try WorkerThread.detach("kv-signals") { [self] in

@@ -1,51 +1,41 @@
 import Glibc
+import KVEssentials
 import KVProtocols
 import KVSystem
+import SystemPackage
 
 /// The file or stream from which a snapshot is read.
 struct SnapshotInput {
-    private let descriptor: Int32
+    private let file: FileDescriptor
     private let name: String
 
     /// Opens a file, or standard input for `-`.
     init(_ path: String) throws(CommandFailure) {
-        if path == "-" {
-            descriptor = STDIN_FILENO
-            name = "standard input"
-            return
-        }
-        name = path
-        descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else {
-            throw CommandFailure(.error, "cannot open \(path): \(String(cString: strerror(errno)))")
+        name = path == "-" ? "standard input" : path
+        do { file = path == "-" ? .standardInput : try .open(reading: path) } catch {
+            throw CommandFailure(.error, "cannot open \(path): \(error)")
         }
     }
 
     /// Whether the input can be read again; `false` for standard input and for named pipes.
-    var canRewind: Bool { descriptor != STDIN_FILENO && lseek(descriptor, 0, SEEK_CUR) >= 0 }
+    var canRewind: Bool { file != .standardInput && (try? file.seek(offset: 0, from: .current)) != nil }
 
     func rewind() throws(CommandFailure) {
-        guard lseek(descriptor, 0, SEEK_SET) != 0 else { return }
-        throw CommandFailure(.error, "cannot read \(name): \(String(cString: strerror(errno)))")
+        do { try file.seek(offset: 0, from: .start) } catch { throw failure(error) }
     }
 
     /// Reads up to `count` bytes, and returns an empty array only at the end. The descriptor stays open as long as the
     /// process runs.
     func read(_ count: Int) throws -> [UInt8] {
-        let descriptor = descriptor
-        var errorNumber: Int32 = 0
-        let bytes = [UInt8](unsafeUninitializedCapacity: count) { buffer, filled in
-            var result = 0
-            repeat {
-                result = Glibc.read(descriptor, buffer.baseAddress, count)
-            } while result < 0 && errno == EINTR
-            if result < 0 { errorNumber = errno }
-            filled = max(0, result)
+        try [UInt8](unsafeUninitializedCapacity: count) { buffer, filled in
+            do { filled = try file.read(into: UnsafeMutableRawBufferPointer(buffer.extracting(..<count))) } catch {
+                throw failure(error)
+            }
         }
-        guard errorNumber == 0 else {
-            throw CommandFailure(.error, "cannot read \(name): \(String(cString: strerror(errorNumber)))")
-        }
-        return bytes
+    }
+
+    private func failure(_ error: any Error) -> CommandFailure {
+        CommandFailure(.error, "cannot read \(name): \(error)")
     }
 }
 
@@ -70,7 +60,7 @@ struct SnapshotOutput {
             file = nil
             streamDescriptor = open(path, O_WRONLY | O_CLOEXEC)
             if streamDescriptor >= 0 { return }
-            throw CommandFailure(.error, "cannot open \(path): \(String(cString: strerror(errno)))")
+            throw CommandFailure(.error, "cannot open \(path): \(Errno(rawValue: errno))")
         }
         if !replacing, access(path, F_OK) == 0 {
             throw CommandFailure(.error, "\(path) already exists; choose another name or pass --force")
@@ -94,7 +84,7 @@ struct SnapshotOutput {
         guard let file else {
             if Terminal.writeAll(bytes, to: streamDescriptor) { return }
             let name = path == "-" ? "standard output" : path
-            throw CommandFailure(.error, "cannot write \(name): \(String(cString: strerror(errno)))")
+            throw CommandFailure(.error, "cannot write \(name): \(Errno(rawValue: errno))")
         }
         do throws(StorageError) { try file.append(bytes) } catch { throw SnapshotOutput.failure(error) }
     }

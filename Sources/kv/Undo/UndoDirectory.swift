@@ -3,6 +3,7 @@ import Glibc
 import KVProtocols
 import KVServer
 import KVStorage
+import SystemPackage
 
 /// The user's private directory of undo files. Their names are `MILLISECONDS-PID.kvsnap`.
 struct UndoDirectory {
@@ -38,7 +39,7 @@ struct UndoDirectory {
         guard access(path, F_OK) != 0, parent != path else { return }
         try create(parent)
         guard mkdir(path, 0o700) == 0 || errno == EEXIST else {
-            throw CommandFailure(.error, "cannot create \(path): \(String(cString: strerror(errno)))")
+            throw CommandFailure(.error, "cannot create \(path): \(Errno(rawValue: errno))")
         }
         try SystemDisk(followsDirectoryLinks: true).syncDirectory(parent)
     }
@@ -88,7 +89,7 @@ struct UndoDirectory {
         }
         // A concurrent command may have deleted the file.
         for file in files.dropFirst(kept.count) where unlink(file.path) != 0 && errno != ENOENT {
-            throw CommandFailure(.error, "cannot delete \(file.path): \(String(cString: strerror(errno)))")
+            throw CommandFailure(.error, "cannot delete \(file.path): \(Errno(rawValue: errno))")
         }
         return Array(kept)
     }

@@ -1,5 +1,6 @@
 import Glibc
 import KVServer
+import SystemPackage
 
 /// The log of one process, next to its data directory: `data/worker1.log` for `data/worker1`. At 16 MiB it is rotated
 /// to `data/worker1.log.1`, so there are at most two files.
@@ -19,7 +20,7 @@ final class LogFile {
         try LogFile.createParents(of: path)
         // A full disk does not prevent startup. Logging begins once there is free space.
         guard open() || errno == ENOSPC || errno == EDQUOT else {
-            throw CommandFailure(.error, "cannot write the log file \(path): \(String(cString: strerror(errno)))")
+            throw CommandFailure(.error, "cannot write the log file \(path): \(Errno(rawValue: errno))")
         }
     }
 
@@ -53,7 +54,7 @@ final class LogFile {
             directory += part + "/"
             guard directory == "/" || mkdir(directory, 0o700) == 0 || errno == EEXIST else {
                 throw CommandFailure(
-                    .error, "cannot create the directory \(directory): \(String(cString: strerror(errno)))")
+                    .error, "cannot create the directory \(directory): \(Errno(rawValue: errno))")
             }
         }
     }

@@ -5,6 +5,7 @@ import KVProtocols
 import KVServer
 import KVSystem
 import Synchronization
+import SystemPackage
 
 /// The shell command of `kv watch --exec`. It receives keys and values in environment variables and on standard input,
 /// never as part of the script. This class takes over the signal handling of the `kv` process, so that a signal ends a
@@ -137,6 +138,6 @@ final class EventCommand: Sendable {
     }
 
     private static func failure(_ number: Int32) -> CommandFailure {
-        CommandFailure(.error, "cannot run the --exec command with /bin/sh: \(String(cString: strerror(number)))")
+        CommandFailure(.error, "cannot run the --exec command with /bin/sh: \(Errno(rawValue: number))")
     }
 }

@@ -2,6 +2,7 @@ import Glibc
 import KVEssentials
 package import KVProtocols
 import KVMeasure
+import SystemPackage
 
 /// The directory that the user chose for a comparison. The comparison touches only one new subdirectory.
 package struct CompareDirectory: Sendable {
@@ -12,7 +13,7 @@ package struct CompareDirectory: Sendable {
         guard !path.isEmpty, access(path + "/", W_OK | X_OK) == 0 else {
             throw StorageError(
                 .invalid, "--path must be an existing, writable directory",
-                cause: path.isEmpty ? "" : String(cString: strerror(errno)), path: path)
+                cause: path.isEmpty ? "" : Errno(rawValue: errno).description, path: path)
         }
         self.path = path
     }
@@ -36,7 +37,7 @@ package struct CompareDirectory: Sendable {
     ) throws(StorageError) {
         var status = statvfs()
         guard statvfs(path, &status) == 0 else {
-            throw StorageError(.io, "cannot read the free space", cause: String(cString: strerror(errno)), path: path)
+            throw StorageError(.io, "cannot read the free space", cause: Errno(rawValue: errno).description, path: path)
         }
         let hasFileBackend = candidates.contains { $0.type == "file" }
         let batches = CompareBatches(data)

@@ -3,6 +3,7 @@ import Glibc
 import KVSystem
 import Logging
 import Synchronization
+import SystemPackage
 
 /// Detects a hung disk on a node that receives no writes, by syncing every few seconds while the journal is idle.
 ///
@@ -66,7 +67,7 @@ final class DiskProbe: Sendable {
             return state.hasFailed
         }
         if error != 0, !hadFailed {
-            logger.warning("disk probe failed", metadata: ["error": "\(String(cString: strerror(error)))"])
+            logger.warning("disk probe failed", metadata: ["error": "\(Errno(rawValue: error))"])
         }
     }
 }

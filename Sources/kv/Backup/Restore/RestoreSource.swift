@@ -1,5 +1,6 @@
 import KVEssentials
 import KVSnapshot
+import SystemPackage
 
 /// Reads the frames (batches of records) of a snapshot. A pipe can be read only once, unless its remainder is spooled
 /// to a temporary file.
@@ -9,6 +10,8 @@ final class RestoreSource {
         var spool: FileDescriptor?
 
         init(_ input: SnapshotInput) { self.input = input }
+
+        deinit { try? spool?.close() }
 
         func read(_ count: Int) throws -> [UInt8] {
             try spool?.read(upTo: count) ?? input.read(count)
@@ -42,7 +45,7 @@ final class RestoreSource {
             reader = try SnapshotReader(read: byteSource.read)
             return
         }
-        try spool.rewind()
+        try spool.seek(offset: 0, from: .start)
         (replayedFrame, reader) = (rewindPoint.frame, rewindPoint.reader)
     }
 
@@ -51,9 +54,9 @@ final class RestoreSource {
     func makeRewindable(from frame: [SnapshotRecord] = []) throws {
         guard !canRewind else { return }
         let spool: FileDescriptor
-        do { spool = try FileDescriptor(temporaryIn: directory) } catch { throw failure(error.reason) }
+        do { spool = try .temporary(in: directory) } catch { throw failure(error.reason) }
         while case let bytes = try byteSource.input.read(1 << 20), !bytes.isEmpty {
-            do { try spool.write(bytes) } catch { throw failure(error.reason) }
+            do { try spool.writeAll(bytes) } catch { throw failure(error.reason) }
         }
         (byteSource.spool, rewindPoint) = (spool, (frame, reader))
         try rewind()

@@ -1,6 +1,7 @@
 import FoundationEssentials
 import Glibc
 import KVProtocols
+import SystemPackage
 
 /// Holds entries in a temporary file until they are read back once, in the same order.
 final class EntrySpool: ImportSource {
@@ -52,7 +53,7 @@ final class EntrySpool: ImportSource {
     private var fileError: CommandFailure {
         CommandFailure(
             .error,
-            "cannot use a temporary file in \(directory): \(String(cString: strerror(errno))); set TMPDIR to a "
+            "cannot use a temporary file in \(directory): \(Errno(rawValue: errno)); set TMPDIR to a "
                 + "directory that has space for the Redis databases in the input")
     }
 }
