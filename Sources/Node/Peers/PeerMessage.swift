@@ -103,7 +103,7 @@ public enum PeerReply: Hashable, Sendable {
     case backup(BackupReply)
     case application([UInt8])
     /// The changes, in order within each partition. `reached` has the watcher's new position in the requested
-    /// partitions; since release 0.5.0, it omits the partitions on which the node cannot report yet. `lost` lists the
+    /// partitions; it omits the partitions on which the node cannot report yet. `lost` lists the
     /// partitions in which some changes are no longer available, and `unavailable` the partitions that this node does
     /// not lead.
     case changes([ChosenChange], reached: [WatchedPartition], lost: [PartitionID], unavailable: [PartitionID])

@@ -18,7 +18,7 @@ import Testing
     init() throws {
         place = try TestDirectory()
         try open()
-        try storage.raise(to: ClusterLevel.verification)
+        try storage.raise(to: ClusterLevel.manifests)
     }
 
     private func open() throws {

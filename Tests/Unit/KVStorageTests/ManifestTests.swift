@@ -19,7 +19,7 @@ import Testing
             purgeEpoch: 0)
     }
 
-    private func filled(_ backend: FakeBackend, level: Int = ClusterLevel.verification) throws -> StorageFixture {
+    private func filled(_ backend: FakeBackend, level: Int = ClusterLevel.manifests) throws -> StorageFixture {
         let fixture = try StorageFixture(place, backend: backend)
         try fixture.storage.raise(to: level)
         fixture.storage.save(partition, state(promising: 1))
@@ -38,7 +38,7 @@ import Testing
         #expect(throws: StorageError.self) { try job.run(backend) }
     }
 
-    @Test(arguments: [true, false], [ClusterLevel.transactions, ClusterLevel.verification])
+    @Test(arguments: [true, false], [ClusterLevel.manifests - 1, ClusterLevel.manifests])
     func `a crash during a flush is not corruption, with or without a manifest`(atomic: Bool, level: Int) throws {
         let backend = FakeBackend(atomic: atomic)
         let fixture = try filled(backend, level: level)

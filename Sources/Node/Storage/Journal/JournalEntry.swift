@@ -11,7 +11,7 @@ import KVProtocols
 ///
 /// A purge removes a key's record without leaving a tombstone, and a wipe removes all records and metadata of a
 /// partition. The kind "node" sets or removes an entry of the node's metadata. The kind "register" is a partition's
-/// transaction record, and requires cluster level 7 (`ClusterLevel.transactions`).
+/// transaction record.
 enum JournalEntry {
     case put(PartitionID, Key, Record)
     case purge(PartitionID, Key)

@@ -176,7 +176,6 @@ extension ListenerMessage {
             bytes.appendFixed64(poll.session)
             bytes.appendVarint(poll.receivedEventCount)
             bytes.appendLengthPrefixed(Array(poll.address.utf8))
-            // Earlier releases ignore this trailing field.
             if poll.resumesAfter != nil { bytes.append(leadershipEnd: poll.resumesAfter) }
         case .probe:
             bytes.append(2)
@@ -303,7 +302,6 @@ extension PollReply {
             bytes.appendLengthPrefixed(Array(listener.address.utf8))
             bytes.append(flag: listener.isOnLeaderNode)
         }
-        // Earlier releases ignore these trailing fields.
         if isResumed || leadershipEnd != nil {
             bytes.append(flag: isResumed)
             bytes.append(leadershipEnd: leadershipEnd)
