@@ -166,7 +166,7 @@ class Chart(unittest.TestCase):
             self.render({"orders": {"nameOverride": "orders"}}, "--is-upgrade", chart=aliased),
         ):
             self.assertEqual(resources["StatefulSet", "orders"]["spec"]["selector"]["matchLabels"], released)
-            self.assertEqual(resources["Service", "orders-nodes"]["spec"]["selector"], released)
+            self.assertEqual(resources["Service", "orders-nodes"]["spec"]["selector"], released | {"kvstore/name": "orders"})
 
     def test_a_rendering_does_not_guess_the_selectors_of_several_stores(self):
         names = ("orders", "sessions")
@@ -190,9 +190,9 @@ class Chart(unittest.TestCase):
             values = {old: existing | {"nameOverride": old}, new: given | {"nameOverride": new}}
             self.assertIn(f"true for the new subchart {new},", helm("template", "kv", parent, values=values).stderr)
 
-    def test_rendered_stores_that_share_a_selector_can_separate_their_services(self):
+    def test_rendered_stores_that_share_a_selector_have_separate_services(self):
         names = ("orders", "sessions")
-        values = {name: RENDERED | {"nameOverride": name, "ownSelector": "services"} for name in names}
+        values = {name: RENDERED | {"nameOverride": name, "ownSelector": own} for name, own in zip(names, (False, "services"))}
         resources = self.render(values, chart=self.parent(*names))
         sets = {name: resources["StatefulSet", name]["spec"] for name in names}
         for name in names:

@@ -87,7 +87,7 @@ firstInstall: null
 # The name of the StatefulSet and the Service. Defaults to the release name.
 nameOverride: ""
 # Needed only if a release with several stores is rendered, as by Argo CD. It must match the StatefulSet's selector, which cannot change:
-# true for component=NAME-node, which new stores should have, and false for component=node. docs/upgrading.md explains "services".
+# true for component=NAME-node, which new stores should have, and false for component=node.
 ownSelector: null
 clusterDomain: cluster.local
 # For the nodes and the Jobs. Set a field to null if your platform assigns it.

@@ -59,19 +59,15 @@ app.kubernetes.io/component: {{ include "kvstore.component" . }}
 
 {{/*
 What everything but the StatefulSet selects. Stores that the chart of 0.3 installed in one release share the labels above,
-so they add their name. That waits until all pods have it, or the Services would lose their endpoints.
+so this adds the name. Pods without that label would drop out of the Services, and lose each other's addresses.
 */}}
 {{- define "kvstore.selector" -}}
 {{- $name := include "kvstore.name" . -}}
-{{- $addsName := eq (toString .Values.ownSelector) "services" -}}
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
-  {{- $isShared := has (include "kvstore.component" $) (splitList " " (include "kvstore.siblings" $)) -}}
-  {{- $isCurrent := and (eq (dig "status" "observedGeneration" 0 . | int) (int .metadata.generation)) (eq .status.currentRevision .status.updateRevision) -}}
-  {{- $hasAdded := dig "spec" "selector" "kvstore/name" "" (lookup "v1" "Service" $.Release.Namespace $name) -}}
-  {{- $addsName = or $hasAdded (and $isShared $isCurrent (hasKey .spec.template.metadata.labels "kvstore/name")) -}}
+  {{- if and .status.replicas (not (hasKey .spec.template.metadata.labels "kvstore/name")) -}}
+    {{- fail (printf "The pods of %s are too old for a rolling upgrade. Upgrade to the chart of 0.6.0 first, or stop them all" $name) -}}
+  {{- end -}}
 {{- end -}}
 {{ include "kvstore.statefulSetSelector" . }}
-{{- if $addsName }}
 kvstore/name: {{ $name | quote }}
-{{- end }}
 {{- end -}}
