@@ -23,52 +23,59 @@ package struct BackendCheck {
         let configuration = try ClusterConfiguration.load(
             text: text, source: source, overrides: overrides, knownBackends: knownBackends
         ) { draft in
-            for server in [draft.controller].compactMap({ $0 }) + draft.nodes.map(\.server) {
+            for server in draft.servers {
                 check.checkDirectory(of: server)
-                check.check(server, allowsVolatile: draft.allowVolatileStorage?.value ?? true)
+                check.check(server, allowsVolatile: draft.cluster["allow_volatile_storage"].boolean ?? true)
             }
-            ConfigurationWarnings.check(draft, &check.warnings)
             return check.errors.problems
+        }
+        if let message = RequestSizeLimits.difference(
+            among: configuration.nodes.map { ($0.name, $0.limits.requestSizes) })
+        {
+            check.warnings.report("$.nodes", "warning: \(message)", at: nil)
         }
         let warnings = check.warnings.problems
         return (configuration, warnings.isEmpty ? nil : ConfigurationProblems(source: source, problems: warnings))
     }
 
-    private mutating func checkDirectory(of server: ServerDraft) {
-        guard let path = server.backend.path, let problem = UnexpandedPath.problem(with: path.value) else { return }
+    private mutating func checkDirectory(of server: Field) {
+        let path: Field = server["backend"]["path"]
+        guard let problem = path.string.flatMap(UnexpandedPath.problem) else { return }
         report(problem, at: path, of: server)
     }
 
     /// Reports a problem that was found on this machine, and may not exist on the server's.
-    private mutating func report(_ message: String, at setting: Located<String>, of server: ServerDraft) {
-        if let address = server.advertise?.value, !isLocal(address) {
+    private mutating func report(_ message: String, at setting: Field, of server: Field) {
+        if let address = server["advertise"].address, !isLocal(address) {
             warnings.report(setting, "warning: run this check on \(address.host) too, because here: \(message)")
         } else {
             errors.report(setting, message)
         }
     }
 
-    private mutating func check(_ server: ServerDraft, allowsVolatile: Bool) {
-        let backend = server.backend
-        guard let type = backend.type, let options = backend.value?.options,
-            let factory = factories.first(where: { $0.type == type.value }),
-            !factory.loadsLibrary || backend.library != nil
+    private mutating func check(_ server: Field, allowsVolatile: Bool) {
+        let backend: Field = server["backend"]
+        let (type, library) = (backend["type"], backend["library"])
+        guard let factory = factories.first(where: { $0.type == type.string }), backend["path"].value != nil,
+            !factory.loadsLibrary || library.value != nil, let node = backend.effective
         else { return }
+        let options: [String: OptionValue] = BackendConfiguration(EffectiveSettings(node: node)).options
         var description = BackendDescription()
         do throws(StorageError) {
             description = try factory.describe(options)
         } catch {
             let message = error.message + (error.cause.isEmpty ? "" : " (\(error.cause))")
-            report(message, at: backend.library ?? type, of: server)
+            report(message, at: factory.loadsLibrary ? library : type, of: server)
         }
         for (name, message) in factory.rejectedOptions(options, description) {
-            errors.report("\(server.path).backend.options.\(name)", message, at: backend.optionOrigins[name])
+            let origin: Origin? = backend["options"].written?.member(name)?.origin
+            errors.report("\(backend.path).options.\(name)", message, at: origin)
         }
         guard description.durable == false, !allowsVolatile else { return }
         errors.report(
             type,
             """
-            the backend \(quoted(type.value)) loses all data when the process exits; choose a durable backend, or set \
+            the backend \(quoted(factory.type)) loses all data when the process exits; choose a durable backend, or set \
             $.cluster.allow_volatile_storage to true for testing
             """)
     }

@@ -46,9 +46,9 @@ extension ClusterConfiguration {
         let draft = ClusterDraft(root, factories: knownBackends, &problems)
         draft.checkRelations(&problems)
         problems.add(additionalCheck(draft))
-        guard problems.problems.isEmpty, let configuration = draft.configuration else {
+        guard problems.problems.isEmpty, let document = draft.root.effective, let policy = draft.policy else {
             throw ConfigurationProblems(source: source, problems: problems.problems)
         }
-        return configuration
+        return ClusterConfiguration(EffectiveSettings(node: document), policy: policy)
     }
 }

@@ -10,27 +10,31 @@ extension ClusterDraft {
     }
 
     private func checkZones(_ problems: inout ProblemLog) {
-        guard isolateZones?.value == true else { return }
-        for zone in nodes.compactMap(\.zone) where zone.value.isEmpty {
+        guard cluster["isolate_zones"].boolean == true else { return }
+        for zone in nodes.map({ $0["zone"] }) where !zone.isWritten {
             problems.report(zone, "is required with $.cluster.isolate_zones; set it to the name of the node's machine")
         }
     }
 
     private func checkFailureTimeout(_ problems: inout ProblemLog) {
-        guard let heartbeat, let failAfter, failAfter.value <= 2 * heartbeat.value else { return }
+        guard let heartbeat = cluster["heartbeat_ms"].integer, let failAfter = cluster["fail_after_ms"].integer,
+            failAfter <= 2 * heartbeat
+        else { return }
         problems.report(
-            failAfter,
-            "\(failAfter.value) must be more than twice heartbeat_ms \(heartbeat.value), "
+            cluster["fail_after_ms"],
+            "\(failAfter) must be more than twice heartbeat_ms \(heartbeat), "
                 + "or one late heartbeat would count as a failure")
     }
 
     private func checkInsecureListeners(_ problems: inout ProblemLog) {
-        guard let allowInsecureNetwork, !allowInsecureNetwork.value, securityDirectory == nil else { return }
-        for listener in listeners where !listener.address.value.isLoopback {
+        guard cluster["allow_insecure_network"].boolean == false, cluster["security_folder"].value == nil else {
+            return
+        }
+        for listen in listeners.compactMap(\.listen) where !listen.address.isLoopback {
             problems.report(
-                listener.address,
+                listen.field,
                 """
-                \(listener.address.value) is reachable from other machines without TLS or authentication; run \
+                \(listen.address) is reachable from other machines without TLS or authentication; run \
                 `kv security init` and set $.cluster.security_folder, listen on 127.0.0.1, or set \
                 $.cluster.allow_insecure_network to true if you trust every machine on the network
                 """)
@@ -39,11 +43,12 @@ extension ClusterDraft {
 
     private func checkUniqueNames(_ problems: inout ProblemLog) {
         var pathsByName: [String: String] = [:]
-        for name in nodes.compactMap(\.name) {
-            if let first = pathsByName[name.value] {
-                problems.report(name, "the name \(quoted(name.value)) is already used at \(first)")
+        for field in nodes.map({ $0["name"] }) {
+            guard let name = field.string else { continue }
+            if let first = pathsByName[name] {
+                problems.report(field, "the name \(quoted(name)) is already used at \(first)")
             } else {
-                pathsByName[name.value] = name.path
+                pathsByName[name] = field.path
             }
         }
     }
@@ -51,54 +56,48 @@ extension ClusterDraft {
     /// Checks that advertised addresses are unique in the whole cluster, and that listening addresses are unique on
     /// each machine. Processes that advertise the same host are assumed to share a machine.
     private func checkAddresses(_ problems: inout ProblemLog) {
-        var seen: [Located<NetworkAddress>] = []
-        for address in advertisedAddresses {
-            if let first = seen.first(where: { $0.value.collides(with: address.value) }) {
-                problems.report(address, "the address \(address.value) is already used at \(first.path)")
+        let listeners: [Listener] = listeners
+        var seen: [AddressField] = []
+        for next in listeners.compactMap(\.advertised) {
+            if let first = seen.first(where: next.collides) {
+                problems.report(next.field, "the address \(next.address) is already used at \(first.field.path)")
             } else {
-                seen.append(address)
+                seen.append(next)
             }
         }
-        var earlierListeners: [Listener] = []
-        for listener in listeners {
-            let first = earlierListeners.first {
-                $0.machine == listener.machine && $0.address.value.collides(with: listener.address.value)
-            }
-            earlierListeners.append(listener)
+        for (index, next) in listeners.enumerated() {
             // If the two listeners' advertised addresses also collide, the loop above has already reported the
             // collision. That is the usual case, because an advertised address defaults to the listening address.
-            guard let first, !advertisedAddressesCollide(listener, first) else { continue }
-            problems.report(
-                listener.address,
-                "\(listener.address.value) is already taken on this machine by \(first.address.path)")
+            guard let listen = next.listen,
+                let first = listeners[..<index].first(where: {
+                    $0.machine == next.machine && listen.collides($0.listen)
+                }),
+                let path = first.listen?.field.path, next.advertised?.collides(first.advertised) != true
+            else { continue }
+            problems.report(listen.field, "\(listen.address) is already taken on this machine by \(path)")
         }
-    }
-
-    private func advertisedAddressesCollide(_ one: Listener, _ other: Listener) -> Bool {
-        guard let left = one.advertised?.value, let right = other.advertised?.value else { return false }
-        return left.collides(with: right)
     }
 
     /// Checks that processes that appear to share a machine have data directories that are distinct and not nested.
     private func checkDirectories(_ problems: inout ProblemLog) {
-        var seen: [(path: Located<String>, parts: [Substring], machine: String)] = []
+        var seen: [(field: Field, path: String, parts: [Substring], machine: String)] = []
         for server in servers {
-            guard let path = server.backend.path, let machine = server.advertise?.value.machineName else { continue }
-            let parts = ClusterDraft.pathComponents(of: path.value)
+            let field: Field = server["backend"]["path"]
+            guard let path = field.string, let machine = server["advertise"].address?.machineName else { continue }
+            let parts = ClusterDraft.pathComponents(of: path)
             for other in seen where other.machine == machine {
                 if parts == other.parts {
-                    problems.report(
-                        path, "the data directory \(quoted(path.value)) is already used at \(other.path.path)")
+                    problems.report(field, "the data directory \(quoted(path)) is already used at \(other.field.path)")
                 } else if parts.starts(with: other.parts) || other.parts.starts(with: parts) {
                     problems.report(
-                        path,
+                        field,
                         """
-                        \(quoted(path.value)) and \(quoted(other.path.value)) at \(other.path.path) are nested; \
+                        \(quoted(path)) and \(quoted(other.path)) at \(other.field.path) are nested; \
                         give each process a separate data directory
                         """)
                 }
             }
-            seen.append((path, parts, machine))
+            seen.append((field, path, parts, machine))
         }
     }
 
@@ -117,47 +116,45 @@ extension ClusterDraft {
         return parts
     }
 
-    // MARK: All servers, addresses and listeners
+    // MARK: Listeners
+
+    /// A setting with a valid address.
+    private struct AddressField {
+        let field: Field
+        let address: NetworkAddress
+
+        init?(_ field: Field) {
+            guard let address = field.address else { return nil }
+            (self.field, self.address) = (field, address)
+        }
+
+        func collides(_ other: AddressField?) -> Bool { other?.address.collides(with: address) == true }
+    }
 
     private struct Listener {
-        var address: Located<NetworkAddress>
-        var advertised: Located<NetworkAddress>?
-        var machine: String?
+        let listen: AddressField?
+        let advertised: AddressField?
+        let machine: String?
+
+        /// - Parameter node: the node whose HTTP address identifies the machine, in place of the advertised address.
+        init(_ object: Field, prefix: String = "", on node: Field? = nil) {
+            listen = AddressField(object[prefix + "listen"])
+            advertised = AddressField(object[prefix + "advertise"])
+            machine = (node?["advertise"] ?? object[prefix + "advertise"]).address?.machineName
+        }
     }
 
     /// Whether every address on which a process listens, or which it advertises, is on loopback.
-    var isOnLoopback: Bool { (listeners.map(\.address) + advertisedAddresses).allSatisfy(\.value.isLoopback) }
-
-    private var servers: [ServerDraft] { [controller].compactMap { $0 } + nodes.map(\.server) }
-
-    private var advertisedAddresses: [Located<NetworkAddress>] {
-        [controller?.advertise].compactMap { $0 }
-            + nodes.flatMap { node in
-                [node.server.advertise, node.peerAdvertise, node.control.advertise].compactMap { $0 }
-                    + node.redis.compactMap(\.advertise)
-            }
+    var isOnLoopback: Bool {
+        listeners.flatMap { [$0.listen, $0.advertised] }.allSatisfy { $0?.address.isLoopback ?? true }
     }
 
     private var listeners: [Listener] {
-        func listener(_ address: Located<NetworkAddress>?, _ advertised: Located<NetworkAddress>?) -> Listener? {
-            address.map { Listener(address: $0, advertised: advertised, machine: advertised?.value.machineName) }
-        }
-        return [listener(controller?.listen, controller?.advertise)].compactMap { $0 }
+        [controller].compactMap { $0.map { Listener($0) } }
             + nodes.flatMap { node in
-                [
-                    listener(node.server.listen, node.server.advertise), listener(node.peerListen, node.peerAdvertise),
-                    listener(node.control.listen, node.control.advertise),
-                ]
-                .compactMap { $0 }
-                    // A Redis listener often advertises the address of a proxy, so use the node's HTTP address to
-                    // identify the listener's machine.
-                    + node.redis.compactMap { redis in
-                        redis.listen.map {
-                            Listener(
-                                address: $0, advertised: redis.advertise,
-                                machine: node.server.advertise?.value.machineName)
-                        }
-                    }
+                // A Redis listener often advertises the address of a proxy, which does not identify its machine.
+                ["", "peer_", "control_"].map { Listener(node, prefix: $0) }
+                    + node["redis"].validChildren.map { Listener($0, on: node) }
             }
     }
 }

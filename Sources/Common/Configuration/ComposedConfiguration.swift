@@ -29,9 +29,9 @@ package struct ComposedConfiguration {
 
     /// Converts strings to numbers and Booleans where a setting requires that type, because environment variables hold
     /// only text.
-    package mutating func convertStringValues(knownBackends: [BackendFactory]) {
+    package mutating func convertStringValues() {
         var log = ProblemLog()
-        _ = ClusterDraft(tree, factories: knownBackends, &log)
+        _ = Field.checking(tree, &log)
         root.replaceStrings(with: log.quotedValues)
         for index in nodes.indices { nodes[index].replaceStrings(with: log.quotedValues) }
     }
@@ -84,13 +84,6 @@ extension JSONNode {
     }
 
     fileprivate init(_ option: OptionValue, source: String) {
-        let value: Value =
-            switch option {
-            case .string(let text): .string(text)
-            case .integer(let number): .integer(number)
-            case .number(let number): .number(number)
-            case .boolean(let flag): .boolean(flag)
-            }
-        self.init(value: value, origin: .override(source))
+        self.init(value: Value(option), origin: .override(source))
     }
 }

@@ -18,8 +18,7 @@ public struct ConfigurationProblem: Hashable, Sendable {
 public struct ConfigurationProblems: Error, Hashable, Sendable, CustomStringConvertible {
     /// The name of the text, usually a file's path.
     public let source: String
-    /// The problems in the order found: those of the `cluster` section, of the controller and of the nodes, then
-    /// conflicts between settings.
+    /// The problems in the order found: invalid settings first, then conflicts between settings.
     public let problems: [ConfigurationProblem]
 
     /// The maximum number of problems that `description` prints.
@@ -66,8 +65,8 @@ struct ProblemLog {
         problems.append(problem)
     }
 
-    mutating func report(_ located: Located<some Any>, _ message: String) {
-        report(located.path, message, at: located.origin)
+    mutating func report(_ field: Field, _ message: String) {
+        report(field.path, message, at: field.origin)
     }
 
     mutating func add(_ others: [ConfigurationProblem]) {

@@ -1,3 +1,5 @@
+internal import KVProtocols
+
 /// A JSON value with its origin, so that every problem can be reported with its location.
 struct JSONNode: Hashable, Sendable {
     var value: Value
@@ -30,12 +32,6 @@ struct JSONNode: Hashable, Sendable {
         /// The location of the name.
         var origin: Origin
         var node: JSONNode
-
-        init(name: String, origin: Origin, node: JSONNode) {
-            self.name = name
-            self.origin = origin
-            self.node = node
-        }
     }
 
     /// The value's type as it appears in error messages.
@@ -52,10 +48,7 @@ struct JSONNode: Hashable, Sendable {
     }
 
     /// The first field with this name; `nil` if there is none or this is not an object.
-    func member(_ name: String) -> JSONNode? {
-        guard case .object(let members) = value else { return nil }
-        return members.first { $0.name == name }?.node
-    }
+    func member(_ name: String) -> JSONNode? { value.members.first { $0.name == name }?.node }
 
     /// Stores `node` at `path`, creating missing intermediate objects. A non-object along the path is left unchanged,
     /// and validation reports it.
@@ -73,6 +66,43 @@ struct JSONNode: Hashable, Sendable {
             members.append(Member(name: name, origin: node.origin, node: child))
         }
         value = .object(members)
+    }
+}
+
+extension JSONNode {
+    /// A value whose position does not matter. All such values have the same origin, so that it never affects equality.
+    init(_ value: Value) { self.init(value: value, origin: .text(line: 1, column: 1)) }
+
+    init(members: [(name: String, node: JSONNode)]) {
+        self.init(.object(members.map { Member(name: $0.name, origin: $0.node.origin, node: $0.node) }))
+    }
+}
+
+/// The contents of a value; `nil` or empty if it has another type.
+extension JSONNode.Value {
+    var boolean: Bool? { if case .boolean(let flag) = self { flag } else { nil } }
+    var integer: Int? { if case .integer(let number) = self { Int(number) } else { nil } }
+    var string: String? { if case .string(let text) = self { text } else { nil } }
+    var elements: [JSONNode] { if case .array(let elements) = self { elements } else { [] } }
+    var members: [JSONNode.Member] { if case .object(let members) = self { members } else { [] } }
+
+    var option: OptionValue? {
+        switch self {
+        case .string(let text): .string(text)
+        case .integer(let number): .integer(number)
+        case .number(let number): .number(number)
+        case .boolean(let flag): .boolean(flag)
+        case .null, .array, .object: nil
+        }
+    }
+
+    init(_ option: OptionValue) {
+        switch option {
+        case .string(let text): self = .string(text)
+        case .integer(let number): self = .integer(number)
+        case .number(let number): self = .number(number)
+        case .boolean(let flag): self = .boolean(flag)
+        }
     }
 }
 

@@ -6,7 +6,6 @@ package struct JoinConfiguration {
     private var root: JSONNode
     private var node: JSONNode
     private let source: String
-    private static let origin = Origin.override("--join")
 
     /// Parses an existing configuration.
     /// - Parameters:
@@ -19,41 +18,30 @@ package struct JoinConfiguration {
             )
         }
         self.source = source
-        node = JSONNode(value: .object([]), origin: Self.origin)
-        if case .array(let nodes) = root.member("nodes")?.value, let first = nodes.first { node = first }
+        node = root.member("nodes")?.value.elements.first ?? JSONNode(.object([]))
     }
 
     /// The text of a configuration template with the settings that joining nodes inherit. Backend options are omitted,
     /// because they can contain secrets.
     package static func template(of cluster: ClusterConfiguration) -> String {
-        // A joined node never creates a cluster, so it does not need `allow_bootstrap`.
-        var template = JoinConfiguration(cluster: cluster.clusterJSON(allowingBootstrap: nil, limits: [:]))
+        // A joined node never creates a cluster, so it does not need `allow_bootstrap`. Declared defaults are omitted,
+        // so that a new setting does not keep the node from rolling back to a release that rejects its name.
+        let declaration = SettingDeclaration.root.member("cluster")
+        let inherited: [JSONNode.Member] = cluster.settings.node.value.members.filter {
+            !["allow_bootstrap", "limits"].contains($0.name) && $0.node.value != .array([])
+                && $0.node.value != declaration.member($0.name)["default"]
+        }
+        var template = JoinConfiguration(cluster: .object(inherited))
         template.set(controller: cluster.controlAddresses[0].description, url: cluster.consoleURLs[0])
-        let limits = cluster.nodes.map(\.limits)
-        // The buffers must fit the highest request limits, which the joining node gets below.
-        let buffers: [String: Int?] = [
-            "overlay_bytes": limits.map(\.overlayBytes).max(),
-            "journal_segment_bytes": limits.map(\.journalSegmentBytes).max(),
-        ]
-        for (name, value) in cluster.sharedLimits.sorted(by: { $0.key < $1.key }) {
-            template.set(nodeField: "limits", name, to: buffers[name] ?? value)
+        func setHighest(_ name: String) {
+            template.set(nodeField: "limits", name, to: cluster.nodes.map { $0.limits.settings.integer(name) }.max())
         }
-        // Older releases reject unknown keys, so omit each newer key if its default gives the same value.
-        let defaultLimits: ValueLimits = .defaults
-        let maxValueBytes: Int = limits.map(\.maxValueBytes).max() ?? defaultLimits.ordinary
-        let maxRedisValueBytes: Int = limits.map(\.maxRedisValueBytes).max() ?? defaultLimits.redis
-        if (maxValueBytes, maxRedisValueBytes) != (defaultLimits.ordinary, defaultLimits.redis) {
-            template.set(nodeField: "limits", "max_value_bytes", to: maxValueBytes)
-            let matchesDefault: Bool = maxRedisValueBytes == min(maxValueBytes, defaultLimits.redis)
-            template.set(nodeField: "limits", "max_redis_value_bytes", to: matchesDefault ? nil : maxRedisValueBytes)
+        for limit in cluster.settings.object("limits").node.value.members {
+            template.set(nodeField: "limits", limit.name, to: limit.node.value.integer)
+            // The buffers must fit the highest request limits, which the joining node gets below.
+            if ["overlay_bytes", "journal_segment_bytes"].contains(limit.name) { setHighest(limit.name) }
         }
-        template.set(nodeField: "limits", "max_body_bytes", to: limits.map(\.maxBodyBytes).max())
-        if let timeout = limits.map(\.redisScriptTimeout).max(),
-            timeout != .milliseconds(RedisDraft.defaultScriptTimeoutMilliseconds)
-        {
-            template.set(
-                nodeField: "limits", "redis_script_timeout_ms", to: Int((timeout / .milliseconds(1)).rounded()))
-        }
+        ["max_value_bytes", "max_redis_value_bytes", "max_body_bytes", "redis_script_timeout_ms"].forEach(setHighest)
         let types = cluster.nodes.map(\.backend.type)
         let counts = Dictionary(types.map { ($0, 1) }, uniquingKeysWith: +)
         template.set(nodeField: "backend", "type", to: types.first { counts[$0] == counts.values.max() })
@@ -61,97 +49,81 @@ package struct JoinConfiguration {
     }
 
     private init(cluster: JSONNode.Value) {
-        node = Self.jsonNode(.object([]))
+        node = JSONNode(.object([]))
         root = node
         source = "template"
-        root.set(["cluster"], to: Self.jsonNode(cluster))
+        root.set(["cluster"], to: JSONNode(cluster))
     }
 
-    private static func jsonNode(_ value: JSONNode.Value) -> JSONNode { JSONNode(value: value, origin: origin) }
-
     package var controllerAddress: NetworkAddress? {
-        guard case .string(let text) = root.member("controller")?.member("listen")?.value else { return nil }
-        return NetworkAddress(text)
+        root.member("controller")?.member("listen")?.value.string.flatMap { NetworkAddress($0) }
     }
 
     /// The valid names in `cluster.hosts`.
     package var hosts: [String] {
-        guard case .array(let hosts) = root.member("cluster")?.member("hosts")?.value else { return [] }
-        return hosts.compactMap { host -> String? in
-            if case .string(let name) = host.value, NetworkAddress.isHostName(name) { name } else { nil }
-        }
+        let hosts: [JSONNode] = root.member("cluster")?.member("hosts")?.value.elements ?? []
+        return hosts.compactMap(\.value.string).filter(NetworkAddress.isHostName)
     }
 
-    package var nodeName: String? { if case .string(let name) = node.member("name")?.value { name } else { nil } }
+    package var nodeName: String? { node.member("name")?.value.string }
 
-    /// The node's backend type. In a template, this is the most common backend of the configured nodes, or `nil` if an
-    /// older release wrote the template.
-    package var backendType: String? {
-        if case .string(let type) = node.member("backend")?.member("type")?.value { type } else { nil }
-    }
+    /// The node's backend type. In a template, this is the most common backend of the configured nodes.
+    package var backendType: String? { node.member("backend")?.member("type")?.value.string }
 
-    package var backendLibrary: String? {
-        if case .string(let library) = node.member("backend")?.member("library")?.value { library } else { nil }
-    }
+    package var backendLibrary: String? { node.member("backend")?.member("library")?.value.string }
 
     package var isSecured: Bool { root.member("cluster")?.member("security_folder") != nil }
 
     package mutating func set(controller address: String, url: String? = nil) {
-        var controller = Self.jsonNode(.object([]))
-        controller.set(["listen"], to: Self.jsonNode(.string(address)))
-        if let url { controller.set(["public_url"], to: Self.jsonNode(.string(url))) }
+        var controller = JSONNode(.object([]))
+        controller.set(["listen"], to: JSONNode(.string(address)))
+        if let url { controller.set(["public_url"], to: JSONNode(.string(url))) }
         // The file format requires a backend for the controller. This one is a placeholder, because no controller
         // process is started from this file.
-        controller.set(["backend", "type"], to: Self.jsonNode(.string("file")))
-        controller.set(["backend", "path"], to: Self.jsonNode(.string("/dev/null/unused")))
+        controller.set(["backend", "type"], to: JSONNode(.string("file")))
+        controller.set(["backend", "path"], to: JSONNode(.string("/dev/null/unused")))
         root.set(["controller"], to: controller)
     }
 
     package mutating func set(partitions: Int) {
-        root.set(["cluster", "partitions"], to: Self.jsonNode(.integer(Int64(partitions))))
+        root.set(["cluster", "partitions"], to: JSONNode(.integer(Int64(partitions))))
     }
 
     /// Sets the node's data directory. `securityDirectory` is ignored unless the cluster is secured.
     package mutating func set(dataDirectory: String, securityDirectory: String) {
         set(nodeField: "backend", "path", to: dataDirectory)
-        if isSecured { root.set(["cluster", "security_folder"], to: Self.jsonNode(.string(securityDirectory))) }
+        if isSecured { root.set(["cluster", "security_folder"], to: JSONNode(.string(securityDirectory))) }
     }
 
     /// Sets a field of the node, unless the value is `nil`.
     package mutating func set(nodeField path: String..., to value: String?) {
-        if let value { node.set(path[...], to: Self.jsonNode(.string(value))) }
+        if let value { node.set(path[...], to: JSONNode(.string(value))) }
     }
 
     package mutating func set(nodeField path: String..., to value: Int?) {
-        if let value { node.set(path[...], to: Self.jsonNode(.integer(Int64(value)))) }
+        if let value { node.set(path[...], to: JSONNode(.integer(Int64(value)))) }
     }
 
     package mutating func set(redisAdvertise address: NetworkAddress) {
-        node.setInFirstRedisListener("advertise", to: Self.jsonNode(.string(address.description)))
+        node.setInFirstRedisListener("advertise", to: JSONNode(.string(address.description)))
     }
 
     /// Replaces the backend's options, including the library of a plugin.
     package mutating func set(backendOptions options: [String: OptionValue]) {
-        var backend = Self.jsonNode(.object([]))
+        var backend = JSONNode(.object([]))
         for name in ["type", "path"] {
             if let value = node.member("backend")?.member(name) { backend.set([name], to: value) }
         }
         for (name, option) in options.sorted(by: { $0.key < $1.key }) {
-            let value: JSONNode.Value =
-                switch option {
-                case .string(let value): .string(value)
-                case .integer(let value): .integer(value)
-                case .number(let value): .number(value)
-                case .boolean(let value): .boolean(value)
-                }
-            backend.set(name == BackendFactory.libraryOption ? [name] : ["options", name], to: Self.jsonNode(value))
+            backend.set(
+                name == BackendFactory.libraryOption ? [name] : ["options", name], to: JSONNode(JSONNode.Value(option)))
         }
         node.set(["backend"], to: backend)
     }
 
     private var document: JSONNode {
         var document = root
-        document.set(["nodes"], to: Self.jsonNode(.array([node])))
+        document.set(["nodes"], to: JSONNode(.array([node])))
         return document
     }
 

@@ -69,13 +69,16 @@ package struct MemoryPlan: Hashable, Sendable {
 }
 
 extension MemoryPlan.Components {
-    init(overlayBytes: Int, hasControlPort: Bool, redis: [RedisConfiguration]) {
+    /// - Parameter redisDatabases: the database of each Redis listener.
+    init(overlayBytes: Int, hasControlPort: Bool, redisDatabases: [String]) {
         self.init(
-            overlayBytes: overlayBytes, httpPorts: hasControlPort ? 2 : 1, redisListeners: redis.count,
-            redisDatabases: Set(redis.map(\.database)).count)
+            overlayBytes: overlayBytes, httpPorts: hasControlPort ? 2 : 1, redisListeners: redisDatabases.count,
+            redisDatabases: Set(redisDatabases).count)
     }
 
     package init(_ node: NodeConfiguration) {
-        self.init(overlayBytes: node.limits.overlayBytes, hasControlPort: node.control != nil, redis: node.redis)
+        self.init(
+            overlayBytes: node.limits.overlayBytes, hasControlPort: node.control != nil,
+            redisDatabases: node.redis.map(\.database))
     }
 }

@@ -117,9 +117,7 @@ extension Overrides {
     /// case, reports a problem if `Overrides.node` is an unknown name, or if any node setting is overridden.
     private func nodeIndex(in root: JSONNode, _ problems: inout ProblemLog) -> Int? {
         guard case .array(let nodes) = root.member("nodes")?.value else { return nil }
-        let names = nodes.map { node -> String? in
-            if case .string(let name) = node.member("name")?.value { name } else { nil }
-        }
+        let names: [String?] = nodes.map { $0.member("name")?.value.string }
         if let node {
             if let index = names.firstIndex(of: node) { return index }
             let knownNames = names.compactMap { $0 }
@@ -139,9 +137,7 @@ extension Overrides {
 
 extension JSONNode {
     fileprivate var hasSeparateController: Bool {
-        guard let controller = member("controller") else { return false }
-        if case .boolean(true) = controller.member("embedded")?.value { return false }
-        return true
+        member("controller").map { $0.member("embedded")?.value.boolean != true } ?? false
     }
 
     /// Sets a field of the node's first Redis listener, and creates the listener if there is none. A `redis` that is

@@ -111,7 +111,7 @@ public final class StoreNode: Service {
     ) throws(Failure) {
         let backends = try Self.backends(adding: description.backend.factory.map { [$0] } ?? [])
         var composed = try description.makeConfiguration()
-        composed.convertStringValues(knownBackends: backends)
+        composed.convertStringValues()
         let cluster: ClusterConfiguration
         do { cluster = try composed.load(knownBackends: backends) } catch { throw NodeDescription.failure(error) }
         try self.init(

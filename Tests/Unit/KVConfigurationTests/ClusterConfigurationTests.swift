@@ -28,6 +28,8 @@ import Testing
         #expect(node.limits.maxInflight == 4096)
         #expect(node.limits.maxStreams == 32_768)
         #expect(node.limits.scrubBytesPerSecond == 4 << 20)
+        #expect(node.limits.diskReserveBytes == DiskReserve.defaultBytes)
+        #expect(node.limits.maxValueBytes == ValueLimits.defaults.ordinary)
         #expect(node.log == LogConfiguration(level: .notice, format: .text))
     }
 
@@ -127,7 +129,7 @@ import Testing
         #expect(
             problems.map(\.path) == [
                 "$.nodes", "$.cluster.hartbeat_ms", "$.cluster.name", "$.cluster.partitions", "$.controller.listen",
-                "$.controller.backend.path", "$.nodes[0].backend.type", "$.nodes[0].peer_listen", "$.nodes[1].name",
+                "$.controller.backend.path", "$.nodes[0].peer_listen", "$.nodes[0].backend.type", "$.nodes[1].name",
                 "$.nodes[1].listen", "$.nodes[1].backend.path",
             ])
         let lines = ConfigurationProblems(source: "test.json", problems: problems).description.split(separator: "\n")
@@ -136,8 +138,8 @@ import Testing
         #expect(
             lines[1] == #"test.json:2:49: $.cluster.hartbeat_ms: unknown key; did you mean "heartbeat_ms"?"#)
         #expect(
-            lines[6].hasPrefix("test.json:5:82: $.nodes[0].backend.type: ")
-                && lines[6].hasSuffix(#"file, sqlite, lmdb, memory, plugin; did you mean "lmdb"?"#))
+            lines[7].hasPrefix("test.json:5:82: $.nodes[0].backend.type: ")
+                && lines[7].hasSuffix(#"file, sqlite, lmdb, memory, plugin; did you mean "lmdb"?"#))
     }
 
     @Test(arguments: [
@@ -164,7 +166,9 @@ import Testing
         ("cluster.replication", #"{"replicas": 9223372036854775807}"#, "$.cluster.replication.replicas", "use 1 to 9"),
         ("cluster.replication", #"{"replicas": 10}"#, "$.cluster.replication.replicas", "use 1 to 9"),
         ("cluster.replication", #"{"write_quorum": 3}"#, "$.cluster.replication.write_quorum", "use 1 to 2"),
-        ("cluster.replication", #"{"read_quorum": 0}"#, "$.cluster.replication.read_quorum", "use 1 to 2"),
+        ("cluster.replication", #"{"read_quorum": 3}"#, "$.cluster.replication.read_quorum", "use 1 to 2"),
+        ("cluster.name", #""a\n""#, "$.cluster.name", "1 to 63"),
+        ("cluster.name", #""a\u0301""#, "$.cluster.name", "1 to 63"),
         (
             "cluster.replication", #"{"write_quorum": 1, "read_quorum": 1}"#, "$.cluster.replication.read_quorum",
             "must be more than replicas 2"
@@ -205,7 +209,7 @@ import Testing
             "nodes.0.limits", #"{"journal_segment_bytes": 1048576}"#, "$.nodes[0].limits.journal_segment_bytes",
             "too small"
         ),
-        ("nodes.0.we ird", "1", #"$.nodes[0]["we ird"]"#, "unknown key; expected one of: name, peer_listen"),
+        ("nodes.0.we ird", "1", #"$.nodes[0]["we ird"]"#, "unknown key; expected one of: name, listen"),
     ])
     func `one invalid value is reported as one problem at its path`(
         member: String, json: String?, path: String, part: String

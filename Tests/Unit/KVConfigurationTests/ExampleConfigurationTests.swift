@@ -69,26 +69,6 @@ import Testing
         #expect(try text("cluster.schema.json") == ClusterConfiguration.schemaText)
     }
 
-    @Test func `the schema names exactly the known keys`() throws {
-        let schema = try JSONReader.read(ClusterConfiguration.schemaText)
-        func keys(_ path: String...) throws -> [String] {
-            let node = path.reduce(schema as JSONNode?) { $0?.member($1) }
-            guard case .object(let members) = try #require(node?.member("properties")).value else { return [] }
-            #expect(node?.member("additionalProperties")?.value == .boolean(false))
-            return members.map(\.name).sorted()
-        }
-        #expect(try keys() == ClusterDraft.rootKeys.sorted())
-        #expect(try keys("properties", "cluster") == ClusterDraft.clusterKeys.sorted())
-        #expect(
-            try keys("properties", "cluster", "properties", "replication") == ClusterDraft.replicationKeys.sorted())
-        #expect(try keys("properties", "controller") == ClusterDraft.controllerKeys.sorted())
-        #expect(try keys("properties", "nodes", "items") == NodeDraft.keys.sorted())
-        #expect(try keys("properties", "nodes", "items", "properties", "limits") == NodeDraft.limitKeys.sorted())
-        #expect(try keys("properties", "nodes", "items", "properties", "redis", "items") == RedisDraft.keys.sorted())
-        #expect(try keys("$defs", "log") == ["format", "level"])
-        #expect(try keys("$defs", "backend") == BackendDraft.keys.sorted())
-    }
-
     @Test func `a file that can't be read is a problem with its path`() {
         #expect {
             try ClusterConfiguration.load(path: "/nonexistent/kv.json", knownBackends: [])

@@ -45,9 +45,9 @@ enum Fixture {
         }
     }
 
-    /// `minimal` with fields set, as in `("nodes.0.listen", "\"x\"")`. A JSON text of `nil` removes the field.
-    static func changed(_ changes: [(path: String, json: String?)]) throws -> String {
-        var root = try JSONReader.read(minimal)
+    /// `text` with fields set, as in `("nodes.0.listen", "\"x\"")`. A JSON text of `nil` removes the field.
+    static func changed(_ changes: [(path: String, json: String?)], in text: String = minimal) throws -> String {
+        var root = try JSONReader.read(text)
         for change in changes {
             let node = try change.json.map { try JSONReader.read($0) }
             edit(&root, change.path.split(separator: ".").map(String.init)[...], node)

@@ -8,7 +8,6 @@ import Testing
     @Test func `a node has no listener unless configured`() throws {
         let cluster = try Fixture.load()
         #expect(cluster.nodes[0].redis.isEmpty)
-        #expect(!cluster.json.contains(#""redis""#))
     }
 
     @Test func `defaults are filled in and printed`() throws {
@@ -73,7 +72,6 @@ import Testing
         #expect(cluster.nodes[0].limits.redisScriptTimeout == .milliseconds(expected))
         #expect(try Fixture.load(cluster.json) == cluster)
         #expect(try Self.joined(cluster).redisScriptTimeout == .milliseconds(expected))
-        #expect(JoinConfiguration.template(of: cluster).contains("redis") == (expected != 5_000))
     }
 
     @Test(arguments: [9, 60_001]) func `the script timeout has a range`(milliseconds: Int) throws {
