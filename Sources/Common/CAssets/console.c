@@ -93,9 +93,6 @@ static const unsigned char incidents_js[] = {
 static const unsigned char internals_js[] = {
 #embed "../../Controller/WebUI/Assets/internals.js"
 };
-static const unsigned char jsonerror_js[] = {
-#embed "../../Controller/WebUI/Assets/jsonerror.js"
-};
 static const unsigned char key_js[] = {
 #embed "../../Controller/WebUI/Assets/key.js"
 };
@@ -232,7 +229,6 @@ static const kv_asset assets[] = {
     ASSET(identity, js),
     ASSET(incidents, js),
     ASSET(internals, js),
-    ASSET(jsonerror, js),
     ASSET(key, js),
     ASSET(keylist, js),
     ASSET(keyname, js),

@@ -1,9 +1,7 @@
 """Save writes what was shown, and the editor's tools."""
 
 import base64
-import json
 import pathlib
-import random
 
 from page import key_view
 
@@ -81,26 +79,13 @@ def test_json_is_formatted_and_checked(page):
     assert typed(page) == '{\n  "b": 1.0,\n  "10": 1e400,\n  "a": [\n    12345678901234567890\n  ]\n}'
     page.fill("value", '{\n  "😀": 1,\n}')
     page.click("#save")
-    page.see("#editor-warning", "line 3, column 1")
+    parse = "JSON.parse(document.getElementById('value').value)"
+    cause = page.browser.run(f"(() => {{ try {{ {parse} }} catch (error) {{ return error.message }} }})()")
+    page.see("#editor-warning", cause)
     assert page.get(key)["value"].startswith('{"b"')
     page.click("#save-anyway")
     page.see("#done", "Saved")
     assert page.get(key)["value"] == '{\n  "😀": 1,\n}'
-
-
-def test_the_json_check_agrees_with_the_browser(page):
-    choose = random.Random(1)
-    parts = [*'{}[],:" \\\n-.e', '"a"', '"a":', "1", "0", "null", "true", "[]", "{}"]
-    texts = ["".join(choose.choices(parts, k=choose.randint(0, 7))) for _ in range(30_000)]
-    page.open()
-    valid, disputed = page.browser.run(
-        f"""import('./jsonerror.js').then(({{ jsonError }}) => {{
-          const parses = (text) => {{ try {{ JSON.parse(text); return true; }} catch {{ return false; }} }};
-          const texts = {json.dumps(texts)};
-          return [texts.filter(parses).length, texts.filter((text) => parses(text) !== !jsonError(text))];
-        }})"""
-    )
-    assert valid > 500 and not disputed, disputed
 
 
 def test_a_file_is_uploaded_unchanged_and_its_expiry_can_change(page):

@@ -3,7 +3,6 @@
 import { button, el, setText } from "./dom.js";
 import { expiryField } from "./expiry.js";
 import { bytes as size, visible } from "./format.js";
-import { jsonError } from "./jsonerror.js";
 import { showNotice } from "./notice.js";
 import { bytesOf, prettyJson, sameBytes, textOf } from "./text.js";
 import { confirmDiscard } from "./unsaved.js";
@@ -52,15 +51,17 @@ function valueField(original) {
   return { field, note, bytes, load, isTyped: () => !sameBytes(bytes(), fixed) };
 }
 
-/** Shows where the field's text is not JSON. Returns whether it is. */
+/** Shows why the field's text is not JSON. Returns whether it is. */
 function checkJson(field, place, actions) {
-  const error = jsonError(field.value);
-  if (!error) return true;
-  const title = `Invalid JSON at line ${error.line}, column ${error.column}`;
-  showNotice(place, { tone: "warn", title, actions }).scrollIntoView({ block: "nearest" });
-  field.setSelectionRange(error.offset, error.offset + 1);
-  field.focus({ preventScroll: true });
-  return false;
+  try {
+    JSON.parse(field.value);
+    return true;
+  } catch (error) {
+    const notice = { tone: "warn", title: "Invalid JSON", detail: error.message, actions };
+    showNotice(place, notice).scrollIntoView({ block: "nearest" });
+    field.focus({ preventScroll: true });
+    return false;
+  }
 }
 
 /** The buttons that format the value or replace it with a file. Their errors go into `warning`. */
