@@ -11,33 +11,25 @@ package struct ServerAddress: Hashable, Sendable, CustomStringConvertible {
 
     package var description: String { url }
 
-    /// Parses `host:port`, `http://host:port/` and `https://...`. Surrounding quotes and spaces, as found in files, are
-    /// ignored.
+    /// Parses `host:port`, `http://host:port/` and `https://...`. Surrounding whitespace is ignored.
     /// - Parameter isEncrypted: applies if the text has no scheme.
     /// - Throws: `StoreError` of the kind `invalid`, which quotes the text that is not a valid address.
     package init(_ text: String, isEncrypted: Bool = false) throws(StoreError) {
-        var text = text[...].trimmingWhitespace()
-        for quote in ["\"", "'"] where text.count > 1 && text.hasPrefix(quote) && text.hasSuffix(quote) {
-            text = String(text.dropFirst().dropLast())
-        }
-        var scheme = isEncrypted ? "https" : "http"
-        var withoutScheme = text[...]
-        if let separator = text.indices.first(where: { text[$0...].hasPrefix("://") }) {
-            scheme = text[..<separator].lowercased()
-            withoutScheme = text[separator...].dropFirst(3)
-        }
-        while withoutScheme.hasSuffix("/") { withoutScheme.removeLast() }
-        guard scheme == "http" || scheme == "https" else {
-            throw StoreError(.invalid, "\(text) has an unsupported URL scheme; use http:// or https://")
-        }
-        guard !withoutScheme.isEmpty, !withoutScheme.contains(where: { $0.isWhitespace || "?#,\"'".contains($0) })
+        let text = text[...].trimmingWhitespace()
+        let whole = text.contains("://") ? text : "\(isEncrypted ? "https" : "http")://\(text)"
+        // A URL may contain commas and apostrophes, but here they are a list or a quotation that was not split.
+        guard let parts = URLComponents(string: whole, encodingInvalidCharacters: false),
+            let scheme = parts.scheme?.lowercased(), ["http", "https"].contains(scheme),
+            let host = parts.host, !host.isEmpty, !text.contains(where: "?#,'".contains)
         else {
-            throw StoreError(.invalid, "\"\(text)\" is not a valid endpoint; use a URL such as http://127.0.0.1:8000")
+            throw StoreError(
+                .invalid,
+                "\"\(text)\" is not a valid endpoint; use one http or https URL without quotes, such as "
+                    + "http://127.0.0.1:8000")
         }
-        url = "\(scheme)://\(withoutScheme)"
+        url = scheme + whole.dropFirst(scheme.count).dropLast(whole.reversed().prefix { $0 == "/" }.count)
         self.isEncrypted = scheme == "https"
-        let host: Substring = withoutScheme.prefix { $0 != ":" && $0 != "/" }
-        hostName = host.hasPrefix("[") || host.allSatisfy { $0.isNumber || $0 == "." } ? nil : String(host)
+        hostName = host.hasPrefix("[") || host.allSatisfy { $0.isNumber || $0 == "." } ? nil : host
     }
 
     /// Whether the host is a loopback address or `localhost`, so that requests stay on this machine.

@@ -5,16 +5,20 @@ import Testing
 @Suite struct ServerAddressTests {
     @Test(arguments: [
         ("127.0.0.1:8000", "http://127.0.0.1:8000"), ("http://h:1/", "http://h:1"), ("HTTPS://h:1", "https://h:1"),
-        (" \"http://h:1\"\n", "http://h:1"), ("https://proxy/store/", "https://proxy/store"),
+        (" http://h:1\r\n", "http://h:1"), ("[::1]:1", "http://[::1]:1"), ("my_host", "http://my_host"),
+        ("https://proxy/store/", "https://proxy/store"),
     ])
     func `common forms of a pasted address are accepted`(_ text: String, _ url: String) throws {
         #expect(try ServerAddress(text).url == url)
     }
 
-    @Test(arguments: ["", "http://", "ftp://h:1", "http://a:1,http://b:1", "http://h:1/#/keys", "http://h:1 x"])
+    @Test(arguments: [
+        "", "http://", "ftp://h:1", "http://a:1,http://b:1", "http://h:1/#/keys", "http://h:1 x", "\"http://h:1\"",
+        "'h'", "h:port",
+    ])
     func `the error for an invalid address quotes it`(_ text: String) {
         let error = #expect(throws: StoreError.self) { try ServerAddress(text) }
-        #expect(error?.description.contains(text.hasPrefix("ftp") ? text : "\"\(text)\"") == true)
+        #expect(error?.description.contains("\"\(text)\"") == true)
     }
 
     @Test(arguments: [

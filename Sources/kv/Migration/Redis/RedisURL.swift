@@ -4,6 +4,9 @@ import KVHTTP
 import KVConfiguration
 
 /// `redis://[user:password@]HOST[:PORT][/DB]`, or `rediss://` for TLS. Its description omits the credentials.
+///
+/// `URLComponents` cannot parse these URLs, because generated passwords contain `/`, `#` and `@`. It would also drop a
+/// password whose escapes are not UTF-8.
 struct RedisURL: Sendable, CustomStringConvertible {
     let address: NetworkAddress
     let usesTLS: Bool
