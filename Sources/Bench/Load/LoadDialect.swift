@@ -1,3 +1,4 @@
+import FoundationEssentials
 import KVMeasure
 import NIOCore
 
@@ -104,18 +105,5 @@ enum LoadValues {
 
 extension ByteBuffer {
     /// Appends the bytes as Base64 (RFC 4648), with padding.
-    mutating func writeBase64(_ bytes: [UInt8]) {
-        for start in stride(from: 0, to: bytes.count, by: 3) {
-            let remainingCount = bytes.count - start
-            let bits =
-                UInt32(bytes[start]) << 16 | (remainingCount > 1 ? UInt32(bytes[start + 1]) << 8 : 0)
-                | (remainingCount > 2 ? UInt32(bytes[start + 2]) : 0)
-            for index in 0..<4 {
-                let digit = Int(bits >> UInt32(18 - 6 * index) & 63)
-                writeInteger(index <= remainingCount ? ByteBuffer.base64[digit] : UInt8(ascii: "="))
-            }
-        }
-    }
-
-    private static let base64 = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/".utf8)
+    mutating func writeBase64(_ bytes: [UInt8]) { writeBytes(Data(bytes).base64EncodedData()) }
 }

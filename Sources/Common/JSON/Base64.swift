@@ -1,7 +1,8 @@
 /// Base64 (RFC 4648) in two variants: standard with padding, for values, and URL-safe without padding, for cursors.
 /// Decoding is strict: it rejects spaces, missing padding and nonzero trailing bits.
 ///
-/// Foundation is not used because it accepts invalid input: it decodes `QR==`, and turns `====` into a zero byte.
+/// Foundation has no URL-safe variant, and would store bytes that no client sent: it turns `====` into a zero byte, and
+/// appends one for `Zg=A`. Use Foundation to encode, and this type in pure modules and to decode a user's input.
 package enum Base64 {
     private static let standardAlphabet = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/".utf8)
     private static let urlSafeAlphabet = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_".utf8)

@@ -10,7 +10,7 @@ import Testing
         #expect(Base64.decodeURLSafe(Base64.encodeURLSafe(bytes)) == bytes)
     }
 
-    @Test(arguments: ["=", "Zg=", "Zg", "Zh==", "Z g=", "Zg==Zg==", "====", "Zg-_"])
+    @Test(arguments: ["=", "Zg=", "Zg", "Zh==", "Z g=", "Zg==Zg==", "====", "Zg=A", "Zg-_"])
     func `invalid base64 is rejected`(text: String) {
         #expect(Base64.decode(Array(text.utf8)) == nil)
     }
