@@ -1,5 +1,9 @@
 /// Formats quantities for messages and reports.
 package enum Wording {
+    /// What to say about a file in another encoding. Windows PowerShell writes UTF-16.
+    package static let notUTF8 =
+        "is not UTF-8 text; convert it, for example from UTF-16 with `iconv -f UTF-16 -t UTF-8 FILE > NEW_FILE`"
+
     /// `a`, `a and b`, or `a, b and c`.
     package static func list(_ names: [String]) -> String {
         guard let last = names.last, names.count > 1 else { return names.first ?? "" }

@@ -6,7 +6,7 @@ struct Import: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "import", abstract: "Import keys from Redis, or from an etcd, Consul or kv export.",
         discussion: """
-            Detects and reads the output of these commands, in UTF-8 or UTF-16:
+            Detects and reads the output of these commands, in UTF-8:
 
               etcdctl get "" --prefix -w json
               consul kv export
@@ -70,7 +70,7 @@ struct Import: AsyncParsableCommand {
         }
         let sourceName: String = file == "-" ? "standard input" : file
         var source = ExportReader(
-            JSONStream(try TextInput(read: openInput().read), inputName: sourceName),
+            JSONStream(try openInput(), inputName: sourceName),
             leaseTTLMilliseconds: leaseTTL.map { UInt64($0.milliseconds) })
         let client: CommandClient = reader.client
         // Send one request without retries first, so that a wrong address fails immediately instead of being retried as

@@ -2,6 +2,7 @@ import ArgumentParser
 import FoundationEssentials
 import KVClient
 import KVDocuments
+import KVEssentials
 import KVServer
 
 /// `kv txn`
@@ -81,7 +82,7 @@ struct Transact: AsyncParsableCommand {
         let reader: KeyReader = KeyReader(target, writesInternalRecords: internalRecords.treatsAsOrdinaryKeys)
         let client: CommandClient = reader.client
         let body =
-            if let file { try ValueSource(path: file).bytes() } else {
+            if let file { try Transact.text(ofFile: file) } else {
                 Array(try JSONEncoder().encode(try document(adding: try filePuts())))
             }
         if !internalRecords.treatsAsOrdinaryKeys { try await checkWrites(in: body, RedisWriteGuard(reader: reader)) }
@@ -94,6 +95,14 @@ struct Transact: AsyncParsableCommand {
             let suffix = outcome.results.isEmpty ? "" : "; the else branch was applied"
             throw CommandFailure(.preconditionFailed, "a comparison failed" + suffix)
         }
+    }
+
+    /// The file's text, without a byte order mark.
+    private static func text(ofFile path: String) throws -> [UInt8] {
+        guard let text = String(data: Data(try ValueSource(path: path).bytes()), encoding: .utf8) else {
+            throw CommandFailure(.error, "the transaction \(Wording.notUTF8)")
+        }
+        return Array(text.utf8)
     }
 
     private func checkWrites(in body: [UInt8], _ writeGuard: RedisWriteGuard) async throws {

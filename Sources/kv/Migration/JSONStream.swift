@@ -1,3 +1,4 @@
+import KVEssentials
 import KVHTTP
 
 /// Splits JSON text of any length into values that `JSONScanner` parses one at a time.
@@ -7,12 +8,12 @@ struct JSONStream {
     private static let maximumValueBytes = 100 << 20
 
     private let inputName: String
-    private var input: TextInput
+    private let input: SnapshotInput
     private var buffer: [UInt8] = []
     private var position = 0
     private(set) var line = 1
 
-    init(_ input: TextInput, inputName: String) {
+    init(_ input: SnapshotInput, inputName: String) {
         self.input = input
         self.inputName = inputName
     }
@@ -72,12 +73,16 @@ struct JSONStream {
             return value
         } catch let error as JSONError {
             line += error.line - 1
-            throw failure("invalid JSON: \(error.message)")
+            let isUTF8 = String(validating: buffer[position..<position + length], as: UTF8.self) != nil
+            throw failure(isUTF8 ? "invalid JSON: \(error.message)" : "the input \(Wording.notUTF8)")
         }
     }
 
     func failure(_ message: String) -> CommandFailure {
-        CommandFailure(.error, "\(inputName), line \(line): \(message)")
+        // These bytes never occur in UTF-8 JSON, and UTF-16 has one of them in each character of JSON's syntax.
+        let isUTF8 = !buffer[position...].prefix(2).contains { $0 == 0 || $0 >= 0xFE }
+        return CommandFailure(
+            .error, "\(inputName), line \(line): \(isUTF8 ? message : "the input \(Wording.notUTF8)")")
     }
 
     private var truncationError: CommandFailure { failure("the input is truncated or corrupt; export it again") }
@@ -120,7 +125,7 @@ struct JSONStream {
         guard buffer.count < Self.maximumValueBytes else {
             throw failure("the entry is longer than 100 MiB; check for a missing closing bracket")
         }
-        let chunk = try input.next()
+        let chunk = try input.read(64 << 10)
         buffer += chunk
         return !chunk.isEmpty
     }

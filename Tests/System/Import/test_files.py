@@ -1,7 +1,9 @@
 """Imports of recorded and generated files, and round trips through `kv export`."""
 
+import itertools
 import json
 import os
+import pathlib
 import subprocess
 import tempfile
 import time
@@ -54,13 +56,24 @@ class MigrationTests(unittest.TestCase):
         for original in (fixture("etcd"), fixture("consul"), own):
             documents = map(json.loads, own.splitlines() if original is own else [original])
             pretty = "\n".join(json.dumps(one, indent=2, sort_keys=True, ensure_ascii=False) for one in documents)
-            marked = "\ufeff" + pretty.replace("\n", "\r\n")
-            forms = [marked.encode(encoding) for encoding in ("utf-8", "utf-16-le", "utf-16-be")]
-            for data in (original, pretty.encode("utf-16-le"), *forms, forms[0] * 2):
+            marked = ("\ufeff" + pretty.replace("\n", "\r\n")).encode()
+            for data in (original, marked, marked * 2):
                 with self.subTest(data[:40]):
                     self.clear()
                     self.load(data)
                     self.assertEqual(self.stored(), VALUES)
+
+    def test_utf16_is_rejected_with_a_command_that_converts_it(self):
+        for original in (fixture("etcd"), fixture("consul"), lines([("a", "1")])):
+            for mark, encoding in itertools.product(("", "\ufeff"), ("utf-16-le", "utf-16-be")):
+                report = self.load((mark + original.decode()).encode(encoding), status=1)
+                self.assertIn("standard input, line 1: the input is not UTF-8 text", report)
+        self.assertEqual(self.stored(), {})
+        folder = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
+        (folder / "FILE").write_text(fixture("etcd").decode(), "utf-16")
+        subprocess.run(report.split("`")[1], shell=True, cwd=folder, check=True)
+        self.kv("import", folder / "NEW_FILE")
+        self.assertEqual(self.stored(), VALUES)
 
     def test_entries_extracted_from_an_export_are_still_decoded(self):
         for entries in (json.loads(fixture("etcd"))["kvs"], json.loads(fixture("consul"))):
@@ -69,7 +82,7 @@ class MigrationTests(unittest.TestCase):
 
     def test_characters_that_span_chunks(self):
         for key in ("a", "ab"):
-            self.load(lines([(key, "🙂" * 40_000 + '\\"' * 20_000)]).decode().encode("utf-16"))
+            self.load(lines([(key, "🙂" * 40_000 + '\\"' * 20_000)]))
             self.assertEqual(self.store.get(key).value.decode(), "🙂" * 40_000 + '\\"' * 20_000)
 
     def test_empty_exports(self):
@@ -144,7 +157,7 @@ class MigrationTests(unittest.TestCase):
             (fixture("consul")[:-2], "truncated"),
             (b'{"key":"a\\', "truncated"),
             (lines([("a", "1")]) + b'{"key":"b,"value":"2"}\n', "line 2: invalid JSON"),
-            (b'{"key":"\xe9","value":""}', "not valid UTF-8"),
+            (b'{"key":"\xe9","value":""}', "not UTF-8 text"),
             (fixture("consul")[:-2] + b",]", "extra comma"),
             (b"app/name\nshop\n", "unknown format"),
             (b'{"name":"shop"}', "unknown format"),

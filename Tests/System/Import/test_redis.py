@@ -353,9 +353,11 @@ class RedisImportTests(unittest.TestCase):
             [("SET", "a", 1), ("ACL", "SETUSER", "reader", "on", ">s3cret/@", "~*", "+@read", "+info", "+@connection")]
         )
         self.assertIn("1 written", self.load(source=url(address, "reader:s3cret%2F@@")))
-        with tempfile.NamedTemporaryFile("w") as file:
-            print("s3cret/@", file=file, flush=True)
-            self.load("--source-password-file", file.name, source=url(address, "reader:@"))
+        for encoding, newline, status in (("utf-8", "\n", 0), ("utf-8-sig", "\r\n", 0), ("utf-16", "\r\n", 1)):
+            with tempfile.NamedTemporaryFile("w", encoding=encoding, newline=newline) as file:
+                print("s3cret/@", file=file, flush=True)
+                report = self.load("--source-password-file", file.name, source=url(address, "reader:@"), status=status)
+                self.assertEqual("is not UTF-8 text" in report, status == 1)
         reports = [
             self.load(source=url(address, "reader:s3cret@"), status=1),
             self.load(source=url(free_address(), ":s3cret@"), status=1),

@@ -81,12 +81,14 @@ struct RedisImportOptions: ParsableArguments {
                 "both the URL and --source-password-file give a password; remove it from the URL "
                     + "(redis://USER:@HOST keeps the user name)")
         }
-        do {
-            url.password = try String(decoding: Data(contentsOfFile: path, limit: 64 << 10), as: UTF8.self).trimming(
-                where: \.isNewline)
-        } catch {
+        let data: Data
+        do { data = try Data(contentsOfFile: path, limit: 64 << 10) } catch {
             throw CommandFailure(.error, "cannot read \(path): \(error.reason)")
         }
+        guard let text = String(data: data, encoding: .utf8) else {
+            throw CommandFailure(.error, "\(path) \(Wording.notUTF8)")
+        }
+        url.password = text.trimming(where: \.isNewline)
         return url
     }
 
