@@ -129,16 +129,17 @@ let controller: [Target] = [
 ]
 
 let server: [Target] = [
+    module("KVMigration", in: "Migration", ["KVProtocols", "KVStorage"]),
     module(
         "KVServer", in: "Server",
         [
             "KVProtocols", "KVSystem", "KVEssentials", "KVDocuments", "KVConfiguration", "KVBackends", "CFaults",
             "KVSecurity", "KVLimits", "KVHTTP", "KVStorage", "KVOperations", "KVReplication", "KVPeers", "KVTransport",
-            "KVNode", "KVService",
+            "KVNode", "KVService", "KVMigration",
             "KVNodeHTTP", "KVClient", "KVController", "KVControllerHTTP", .ifRedis("KVRedisCommands"),
             .ifRedis("KVRedisExecutor"), .ifRedis("KVRedisLua"), .ifRedis("KVRedisServer"), .asyncHTTPClient,
             .lifecycle, .logging, .nioCore, .nioHTTP1, .nioPosix, .nioSSL, .unixSignals,
-        ])
+        ]),
 ]
 
 let library: [Target] = [
@@ -197,7 +198,7 @@ let testTools: [Target] = [
         [
             "KVNode", "KVController", "KVDocuments", "KVProtocols", "KVReplication", "KVStorage", "KVPeers",
             "KVTransport", "KVSimulator", "KVSimulatedStorage", "KVOperations", "KVRedisCommands", "KVRedisExecutor",
-            "KVSplittingBackend", "KVLaxBackend", "KVTestSupport", .argumentParser, .logging, .nioCore,
+            "KVMigration", "KVSplittingBackend", "KVLaxBackend", "KVTestSupport", .argumentParser, .logging, .nioCore,
         ]),
     testProgram("kv-lax-server", in: "Support/LaxServer", ["KVLaxBackend", "KVServer", "KVSQLiteBackend"]),
     testProgram(

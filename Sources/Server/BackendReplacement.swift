@@ -186,7 +186,6 @@ struct BackendReplacement {
     static func obstacle(in response: ServerResponse) -> String? {
         guard response.status == 200 else {
             let problem = ProblemDocument(response.body)
-            if problem?.code == "unknown_path" { return "the controller runs an older release: upgrade it first" }
             return "the controller returned an error (\(problem?.summary ?? "status \(response.status)"))"
         }
         do {

@@ -67,6 +67,8 @@ package struct ControllerProcess {
                 try Controller.metadataNames(in: backend)
             }
         }
+        try await MigrationProbe(cluster: cluster, security: security)
+            .check(controllerMap: Controller.storedMap(in: changer.backend))
         // If the configuration names another backend than the one that holds the state, convert the state now. It is
         // small, so this is done synchronously. If the conversion fails, the controller keeps using the old backend.
         changer.attemptChange()

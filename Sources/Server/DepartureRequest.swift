@@ -44,7 +44,7 @@ package final class DepartureRequest: HeartbeatContributor {
         let notAcceptedReason: String =
             reply.verdict == .refused
             ? "the controller rejects this node: \(reply.reason)"
-            : "the controller has not accepted the request; one before release 0.5.0 needs `kv remove`"
+            : "the controller has not accepted the request yet"
         state.locked { if $0.isRequesting { $0.progress = reply.departure ?? Departure(.draining, notAcceptedReason) } }
     }
 }

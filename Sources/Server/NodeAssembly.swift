@@ -4,6 +4,7 @@ package import KVConfiguration
 import KVController
 import KVHTTP
 import KVLimits
+import KVMigration
 import KVNode
 import KVNodeHTTP
 package import KVProtocols
@@ -108,6 +109,7 @@ package struct NodeAssembly: Service {
     ) async throws {
         let setup = replacement.setup
         let backendToConvert = try await onBlockingExecutor { try setup.backendToConvert() }
+        try await MigrationProbe(cluster: cluster, security: replacement.security).check(configuration)
         if backendToConvert == nil { try await onBlockingExecutor { try await replacement.setAsideDataIfNeeded() } }
         let directory = try await runOpenStep {
             try DataDirectory(
@@ -115,6 +117,7 @@ package struct NodeAssembly: Service {
         }
         DirectoryReport(directory).log(to: logger)
         defer { directory.release() }
+        try await runOpenStep { try Migration.raiseMarker(of: directory) }
         try replacement.security.access?.loadClusterTokens(inDataDirectory: directory.path)
         try await recovery.checkForEarlierCorruption()
         let changer = try await runOpenStep {

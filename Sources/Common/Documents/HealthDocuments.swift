@@ -265,6 +265,11 @@ package struct StatusDocument: Codable, Hashable, Sendable {
     package var status: String
     /// The node's partial failures; absent when there are none.
     package var conditions: [ConditionDocument]?
+    /// The highest cluster level that the binary supports. Only `/livez` has it, and only since 0.7.0.
+    package var level: Int?
 
-    package init(status: String) { self.status = status }
+    package init(status: String, level: Int? = nil) {
+        self.status = status
+        self.level = level
+    }
 }

@@ -25,6 +25,8 @@ struct ClusterView {
     let detector: FailureDetector
     /// The newest heartbeat of each member since this process started.
     let heartbeats: [NodeID: Heartbeat]
+    /// When each member last sent a heartbeat from a release before 0.6.0, unless it has been upgraded since.
+    let oldReleaseSeenAt: [NodeID: Int]
     /// The last report of each member whose event loop is blocked.
     let blockedEventLoops: [NodeID: NodeMonitor.Blockage]
     /// The time at which each missing link between live nodes was first noticed.
@@ -75,10 +77,11 @@ struct ClusterView {
         return map
     }
 
-    /// Whether all nodes of a zone count as one node when replicas are placed. The setting takes effect only once the
-    /// cluster has reached `ClusterLevel.zoneIsolation`, because below that level a controller that ignores the setting
-    /// could take over.
-    var isolatesZones: Bool { settings.isolatesZones && clusterMap?.level ?? 0 >= ClusterLevel.zoneIsolation }
+    /// Whether the map is still that of an old release. See `ClusterChanges.migrateIfDue`.
+    var isMigrating: Bool { clusterMap.map { $0.level < ClusterLevel.oldestRunning } ?? false }
+
+    /// Whether all nodes of a zone count as one node when replicas are placed.
+    var isolatesZones: Bool { settings.isolatesZones }
 
     /// How many replicas of one partition these nodes can hold.
     func maximumReplicasPerPartition(on nodes: [NodeRecord]) -> Int {
@@ -111,11 +114,9 @@ struct ClusterView {
     }
 
     /// Whether the heartbeat comes from a node whose data belongs to another cluster. A node without a map does not
-    /// count, because it has no data. The exception is a binary of cluster level 5, which reports no level. It counts
-    /// even without a map, because it would delete any data that it has if it were given a new identity.
+    /// count, because it has no data.
     func isFromAnotherCluster(_ heartbeat: Heartbeat) -> Bool {
-        heartbeat.cluster != 0 && heartbeat.cluster != state.cluster
-            && (heartbeat.mapEpoch > 0 || heartbeat.level == nil)
+        heartbeat.cluster != 0 && heartbeat.cluster != state.cluster && heartbeat.mapEpoch > 0
     }
 
     // MARK: Partial failures

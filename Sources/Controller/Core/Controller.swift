@@ -155,8 +155,8 @@ public actor Controller {
 
     /// Sets the cluster's replication policy, overriding the configuration file. The partitions switch to it one by one
     /// while they continue to serve. The policy is durable on return.
-    /// - Throws: `ControllerError`: `.conflict` if there are fewer nodes than replicas, or while an upgrade is
-    ///   unfinished; `.notReady` before the first map; `.unavailable`.
+    /// - Throws: `ControllerError`: `.conflict` if there are fewer nodes than replicas; `.notReady` before
+    ///   the first map; `.unavailable`.
     public func setPolicy(_ policy: ReplicationPolicy) throws(ControllerError) { try core.setPolicy(policy) }
 
     /// Raises the cluster level. From then on, the cluster rejects binaries of the old release, and those binaries
@@ -167,9 +167,6 @@ public actor Controller {
 
     /// Transfers leadership away from the node, so that it can be stopped without failing requests. The node leads no
     /// partition until it restarts or ten minutes have passed.
-    ///
-    /// A node of an old release closes its clients' connections at shutdown, even during a request. Repeating the call
-    /// after the transfer makes the clients of such a node switch to other nodes first.
     /// - Throws: `ControllerError`: `.unknownNode`, `.conflict` if some partitions would be unavailable without the
     ///   node, `.notReady`.
     public func handOver(_ name: String) throws(ControllerError) { try core.transferLeadership(name) }
@@ -184,14 +181,19 @@ public actor Controller {
     /// Requests that the node compact its backend. The request is sent in the reply to the node's next heartbeat, and
     /// is not stored.
     /// - Returns: `false` if an earlier request is still waiting for the node.
-    /// - Throws: `ControllerError`: `.unknownNode`; `.conflict` if the node is down, is already changing its backend,
-    ///   or runs too old a release.
+    /// - Throws: `ControllerError`: `.unknownNode`; `.conflict` if the node is down or is already changing its backend.
     @discardableResult
     package func compact(_ name: String) throws(ControllerError) -> Bool { try core.compact(name) }
 
     /// The names of the metadata entries in which a separate controller stores its state.
     package static func metadataNames(in backend: any StorageBackend) throws(StorageError) -> [String] {
         try ControllerStore.metadataNames(in: backend)
+    }
+
+    /// The cluster map that a separate controller has stored, if any. Writes nothing.
+    package static func storedMap(in backend: any StorageBackend) throws(StorageError) -> ClusterMap? {
+        var store = ControllerStore(backend: backend)
+        return try store.load().map
     }
 
     /// Recovers the cluster: collects the state of all nodes and, unless the request is a dry run, reconstructs from it

@@ -127,9 +127,6 @@ package final class ControllerCore {
             updateTasks(now: now)
         }
         let view = monitor.view
-        if let reason = leadershipTransfers.shutdownRejection(to: heartbeat, view) {
-            return HeartbeatReply(verdict: .refused, reason: reason, cluster: clusterID, node: heartbeat.node)
-        }
         let isMoving = clusterMap?.partitions.contains { $0.isJoint } ?? false
         let newerMap = clusterMap.flatMap { $0.epoch > heartbeat.mapEpoch ? $0 : nil }
         var reply = HeartbeatReply(
@@ -148,6 +145,7 @@ package final class ControllerCore {
         guard !isRetired else { return }
         monitor.detectFailures(now: now)
         gatekeeper.tick(now: now)
+        clusterChanges.migrateIfDue()
         gatekeeper.bootstrap.makeFirstMap(view, store: store, now: now)
         updatePartitionHealth(now: now)
         massFailures.updateAlarm(view, now: now)
@@ -179,7 +177,7 @@ package final class ControllerCore {
 
     private func planMoves(now: Int) {
         scheduler.spaceEstimator.observe(view)
-        guard let input = plannerInput(now: now) else { return }
+        guard !view.isMigrating, let input = plannerInput(now: now) else { return }
         systemChanges.planMove(input)
         let steps = scheduler.planMoves(input)
         tracker.recordSteps(steps, before: input.partitions, waitingMoveCount: scheduler.waitingMoveCount, now: now)

@@ -39,7 +39,7 @@ struct ClusterTop {
         }
         guard document.missing.count < expected.count else {
             throw Problem.serviceUnavailable(
-                "node_unreachable", "no node reported its requests; nodes must be up, and run version 0.6.0 or later")
+                "node_unreachable", "no node reported its requests; run kv status to see why")
         }
         return try JSON.response(document)
     }

@@ -1,8 +1,7 @@
 internal import HTTPTypes
 internal import KVHTTP
 
-/// How a request for the controller has reached this process, as stated in its `x-kv-forwarded` header. Releases before
-/// 0.5.0 treat every value as `direct`.
+/// How a request for the controller has reached this process, as stated in its `x-kv-forwarded` header.
 enum ForwardingMark: Equatable {
     /// The sending node assumes that the receiver is the controller. If it is not, the receiver responds with 421.
     case direct

@@ -58,8 +58,7 @@ public struct MovePlanner: Sendable {
         public var nodes: [Node]
         /// The desired number of members per partition, and the quorum sizes for memberships that specify none.
         public var policy: ReplicationPolicy
-        /// The quorum sizes that memberships should specify; `nil` while the cluster level does not support quorum
-        /// sizes in memberships.
+        /// The quorum sizes that memberships should specify; with `nil`, they keep theirs.
         public var quorum: Quorum?
         /// Nodes that are about to be stopped, and whose leadership must be transferred to other nodes.
         public var yieldingNodes: Set<NodeID> = []

@@ -2,14 +2,16 @@ internal import CAssets
 internal import HTTPTypes
 package import HummingbirdCore
 internal import KVDocuments
+internal import KVProtocols
 internal import KVSecurity
 internal import NIOCore
 
 /// The routes that both nodes and controllers serve.
 extension Route {
-    /// `/livez` reports that the process is running, regardless of the cluster's state.
+    /// `/livez` reports that the process is running, regardless of the cluster's state. Its `level` lets a starting
+    /// process, which has no token, tell this release from 0.6.0 and older ones.
     package static let liveness = get("/livez", access: .unauthenticated) { _ in
-        try JSON.response(StatusDocument(status: "alive"))
+        try JSON.response(StatusDocument(status: "alive", level: ClusterLevel.newest))
     }
 
     package static let version = get("/version", access: .anyToken) { _ in

@@ -134,8 +134,6 @@ public final class NodeStorage {
     var flushSchedule: FlushSchedule
     package var nowMilliseconds: UInt64 { flushSchedule.nowMilliseconds }
     var isStopped = false
-    /// The cluster level to which the data directory has been raised since it was opened, if any.
-    var raisedLevel: Int?
     /// The partitions in which the backend was found at startup to have lost or reverted data.
     public let inconsistentPartitions: [PartitionID]
     /// See `KeyFileCheck.disownedKeys`.

@@ -43,10 +43,10 @@ class Impostor:
             "node": 99,
             "cluster": cluster,
             "map_epoch": 1000,
-            "level": 9,
+            "level": 11,
             "zone": "",
             "backend": "lmdb",
-            "version": "0.3.0",
+            "version": "0.6.0",
             "leading": [],
             "health": {"ok": True, "reasons": []},
             "ticket": {"cluster": cluster, "invitation": self.invitation},
@@ -86,7 +86,7 @@ def greeting(cluster, sender, receiver):
     """The hello of the next process of `sender`. Both nodes are as `stored_node` returns them."""
     name = sender["name"].encode()
     numbers = (cluster, sender["id"], sender["incarnation"], sender["boot"] + 1, receiver["id"], 1 << 40, len(name))
-    return b"KVPL" + struct.pack("<HQIQQIQH", 9, *numbers) + name
+    return b"KVPL" + struct.pack("<HQIQQIQH", 11, *numbers) + name
 
 
 def stored_node(directory, name):

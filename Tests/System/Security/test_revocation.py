@@ -78,8 +78,8 @@ class Revocation(Case):
             "backend": "lmdb",
             "health": {"ok": True, "reasons": []},
             "leading": [],
-            "version": "0.3.0",
-            "level": 9,
+            "version": "0.6.0",
+            "level": 11,
             "tokens": {"digest": "0", "saved": True, "ledger": {"tokens": [], "revoked": revoked}},
         }
         with certificates.connect(cluster.control["worker1"], removed) as connection:

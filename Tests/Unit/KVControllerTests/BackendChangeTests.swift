@@ -49,18 +49,12 @@ import Testing
         #expect(busy?.message == "worker2 is compacting its lmdb backend: 0% done. Wait until it has finished.")
     }
 
-    @Test func `compaction is rejected for a node that is down or runs an older release`() async throws {
+    @Test func `compaction is rejected for a node that is down`() async throws {
         var cluster = try await started()
         try cluster.change("worker1") { $0.isUp = false }
         try await cluster.run(10_000)
         let down = await #expect(throws: ControllerError.self) { try await cluster.controller.compact("worker1") }
         #expect(down?.message == "worker1 is not up. kv status shows the steps")
-
-        var old = try FakeCluster(["worker1"], policy: ReplicationPolicy.standard)
-        try old.change("worker1") { $0.level = 8 }
-        try await old.run(1_000)
-        let error = await #expect(throws: ControllerError.self) { try await old.controller.compact("worker1") }
-        #expect(error?.message.contains("older release") == true)
     }
 
     @Test func `status advises a migration`() async throws {

@@ -5,62 +5,35 @@ import Testing
 
 /// The steps before a node is stopped for an upgrade.
 @Suite struct DepartureTests {
-    /// Four nodes of level 5.
-    private func old() async throws -> FakeCluster {
-        var cluster = try FakeCluster(four)
-        for index in cluster.nodes.indices { cluster.nodes[index].level = nil }
-        try await cluster.run(3000)
-        return cluster
-    }
-
-    @Test func `an old-release node transfers leadership, then is rejected until it restarts`()
-        async throws
-    {
-        var cluster = try await old()
-        let index = try cluster.index("worker1")
-        try await cluster.controller.handOver("worker1")
-        let id = cluster.nodes[index].id
-        try await cluster.run { try await $0.map().partitions.allSatisfy { $0.members.first != id } }
-        try await cluster.run(1000)
-        #expect(cluster.nodes[index].verdicts.last == .welcome, "its clients may still ask who leads")
-
-        try await cluster.controller.handOver("worker1")
-        try await cluster.run(500)
-        #expect(cluster.nodes[index].verdicts.last == .refused)
-        #expect(cluster.nodes[index].reason.contains("about to be stopped"))
-        #expect(await cluster.events(.alarmRaised).isEmpty)
-
-        cluster.nodes[index].boot += 1
-        try await cluster.run(500)
-        #expect(cluster.nodes[index].verdicts.last == .welcome)
-    }
-
-    @Test func `a node that does not stop after a handover is accepted again after ten minutes`() async throws {
-        var cluster = try await old()
-        let index = try cluster.index("worker1")
-        try await cluster.controller.handOver("worker1")
-        try await cluster.run(5000)
-        try await cluster.controller.handOver("worker1")
-        try await cluster.run(500)
-        #expect(cluster.nodes[index].verdicts.last == .refused)
-        try await cluster.run(600_000)
-        #expect(cluster.nodes[index].verdicts.last == .welcome)
-    }
-
-    @Test func `a node of the current release is never rejected because of a handover`() async throws {
-        var cluster = try await started()
-        try await cluster.controller.handOver("worker1")
-        try await cluster.run(5000)
-        try await cluster.controller.handOver("worker1")
-        try await cluster.run(1000)
-        #expect(!cluster.nodes[0].verdicts.contains(.refused))
-    }
-
     @Test func `a handover is rejected if partitions would be unavailable without the node`() async throws {
-        var cluster = try await old()
+        var cluster = try await started()
         try cluster.stop("worker2")
         try await cluster.run(4000)
         let error = await #expect(throws: ControllerError.self) { try await cluster.controller.handOver("worker1") }
         #expect(error?.message.contains("would be unavailable without worker1") == true, "\(String(describing: error))")
+    }
+
+    @Test func aNodeThatIsAboutToBeStoppedLeadsNoPartitions() async throws {
+        var cluster = try await started(3, partitions: 8)
+        try await cluster.controller.handOver("worker1")
+        try await cluster.run(1000)
+        let worker1 = cluster.nodes[0].id
+        #expect(try await cluster.map().partitions.allSatisfy { $0.members.last == worker1 && !$0.isJoint })
+        #expect(try await cluster.controller.node("worker1").leading == 0)
+        try await cluster.run(60_000)
+        #expect(try await cluster.map().partitions.allSatisfy { $0.members.last == worker1 })
+        // The node was restarted, so it may be a leader again.
+        try cluster.change("worker1") { $0.boot += 1 }
+        try await cluster.run { try await $0.controller.node("worker1").leading > 0 }
+        cluster.checkHistory()
+    }
+
+    @Test func aNodeWithTheOnlyReplicaCannotTransferLeadership() async throws {
+        var cluster = try FakeCluster(four, partitions: 8, policy: ReplicationPolicy(replicas: 1, write: 1, read: 1))
+        try await cluster.run(3000)
+        let error = await #expect(throws: ControllerError.self) { try await cluster.controller.handOver("worker1") }
+        #expect(error?.code == .conflict)
+        let unknown = await #expect(throws: ControllerError.self) { try await cluster.controller.handOver("worker9") }
+        #expect(unknown?.code == .unknownNode)
     }
 }

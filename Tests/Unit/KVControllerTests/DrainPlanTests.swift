@@ -29,7 +29,6 @@ import Testing
         #expect(plan.partitions == held)
         #expect(plan.nodes.map(\.partitions).reduce(0, +) == held)
         #expect(plan.bytes == UInt64(held) * (48_000 / UInt64(held)))
-        #expect(plan.short == ["worker3"])
         #expect(plan.reason == nil)
 
         try await cluster.controller.drain("worker1")

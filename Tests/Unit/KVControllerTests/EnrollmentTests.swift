@@ -135,17 +135,4 @@ import Testing
         let audits = cluster.core.events().events.compactMap(\.audit)
         #expect(audits.map(\.id) == ["0"] && audits.first?.target?.count == AuditRecord.maximumLength)
     }
-
-    @Test func invitationsAndTokenManagementRequireAFinishedUpgrade() async throws {
-        var cluster = try FakeCluster(four, partitions: 8)
-        cluster.nodes[0].level = 7
-        try await cluster.run(3000)
-        let controller = cluster.controller
-        let errors = [
-            await #expect(throws: ControllerError.self) { try await controller.invite("extra", seconds: 5) },
-            await #expect(throws: ControllerError.self) { try await controller.tokens() },
-        ]
-        #expect(errors.allSatisfy { $0?.message.contains("kv upgrade finish") == true })
-        #expect(await controller.exchangeTokens(TokenReport(digest: nil, saved: true, ledger: nil)) == nil)
-    }
 }

@@ -91,7 +91,6 @@ extension PolicyDocument {
     }
 }
 
-/// Older releases omit these fields, but the current controller never does.
 extension HealthDocument {
     var remarks: [String] { notes ?? [] }
     var needsRecovery: Bool { recoveryNeeded ?? false }

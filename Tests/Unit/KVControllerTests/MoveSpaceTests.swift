@@ -28,6 +28,7 @@ import Testing
         try run(&cluster, capacity: capacity)
         let plan = try cluster.core.drainPlan("worker1")
         #expect(plan.partitions == 6 - waiting && plan.waitingForSpace?.partitions.count ?? 0 == waiting)
+        #expect(plan.short.isEmpty == (waiting == 0))
         try cluster.core.drain("worker1")
         try run(&cluster, capacity: capacity)
         #expect(cluster.core.health().waitingForSpace == plan.waitingForSpace)

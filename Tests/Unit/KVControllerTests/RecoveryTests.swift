@@ -5,15 +5,8 @@ import Testing
 
 /// The controller's side of `kv recover`.
 @Suite struct RecoveryTests {
-    private func modern(partitions: Int = 16) async throws -> FakeCluster {
-        var cluster = try await started(partitions: partitions)
-        for index in cluster.nodes.indices { cluster.nodes[index].level = ClusterLevel.newest }
-        try await cluster.run(1000)
-        return cluster
-    }
-
     @Test func lostControllerStateIsRebuiltFromTheNodes() async throws {
-        var cluster = try await modern()
+        var cluster = try await started(partitions: 16)
         let (before, number) = (try await cluster.map(), await cluster.controller.cluster)
         try await cluster.restartController(from: FakeBackend())
         try await cluster.run(3000)
@@ -43,8 +36,7 @@ import Testing
     }
 
     @Test(arguments: [false, true]) func aPolicySetWithKvPolicySurvivesRecovery(isDirectoryLost: Bool) async throws {
-        var cluster = try await modern()
-        try await cluster.controller.finishUpgrade()
+        var cluster = try await started(partitions: 16)
         let policy = try ReplicationPolicy(replicas: 2, write: 2, read: 1)
         try await cluster.controller.setPolicy(policy)
         try await cluster.run(until: isHealed)
@@ -65,7 +57,7 @@ import Testing
     }
 
     @Test func anUnresponsiveNodeKeepsItsIDAfterRecovery() async throws {
-        var cluster = try await modern()
+        var cluster = try await started(partitions: 16)
         try cluster.stop("worker2")
         try await cluster.restartController(from: FakeBackend())
         try await cluster.run(3000)
@@ -77,7 +69,7 @@ import Testing
     }
 
     @Test func dataLossRequiresOperatorConfirmation() async throws {
-        var cluster = try await modern()
+        var cluster = try await started(partitions: 16)
         try cluster.stop("worker2", "worker3")
         try await cluster.restartController(from: FakeBackend())
         try await cluster.run(3000)
@@ -98,7 +90,7 @@ import Testing
     }
 
     @Test func withAWriteQuorumOfAllOnlyTheStopNeedsConfirmation() async throws {
-        var cluster = try await modern()
+        var cluster = try await started(partitions: 16)
         try await cluster.controller.setPolicy(ReplicationPolicy(replicas: 3, write: 3, read: 1))
         try await cluster.run { try await $0.controller.policy().partitionsLeft == 0 }
         try cluster.stop("worker2")
@@ -119,7 +111,7 @@ import Testing
     }
 
     @Test func aConfiguredNodeDroppedByARecoveryCanBeRemoved() async throws {
-        var cluster = try await modern()
+        var cluster = try await started(partitions: 16)
         try await cluster.controller.setPolicy(ReplicationPolicy(replicas: 3, write: 3, read: 1))
         try await cluster.run { try await $0.controller.policy().partitionsLeft == 0 }
         try cluster.stop("worker2")
@@ -136,7 +128,7 @@ import Testing
     }
 
     @Test func recoveryListsNodesThatRunAnOlderRelease() async throws {
-        var cluster = try await modern()
+        var cluster = try await started(partitions: 16)
         cluster.nodes[2].level = nil
         try await cluster.restartController(from: FakeBackend())
         try await cluster.run(3000)
@@ -145,7 +137,7 @@ import Testing
     }
 
     @Test func recoveryOfAHealthyClusterIsRejected() async throws {
-        var cluster = try await modern()
+        var cluster = try await started(partitions: 16)
         let map = try await cluster.map()
         let error = await #expect(throws: ControllerError.self) { _ = try await cluster.recover() }
         #expect(error?.code == .conflict)
@@ -155,7 +147,7 @@ import Testing
 
     /// Last night's backups of all machines. The controller remembers a later state than any of them.
     @Test func restoredNodesContinueUnderNewIncarnations() async throws {
-        var cluster = try await modern()
+        var cluster = try await started(partitions: 16)
         for index in cluster.nodes.indices { cluster.nodes[index].durable = 5000 }
         try await cluster.run(5000)
         let before = cluster.nodes
@@ -179,7 +171,7 @@ import Testing
 
     /// The controller dies after the nodes were notified, and restarts with its previous directory.
     @Test func anInterruptedRecoveryMustBeRepeated() async throws {
-        var cluster = try await modern()
+        var cluster = try await started(partitions: 16)
         for index in cluster.nodes.indices {
             (cluster.nodes[index].fence, cluster.nodes[index].isAsked) = (9_000_000, true)
         }

@@ -17,8 +17,6 @@ import Testing
     }
 
     @Test func `the data is kept if the controller returns an error or an invalid response`() {
-        let unknown = #"{"title":"Not Found","code":"unknown_path"}"#
-        #expect(obstacle(404, unknown)?.contains("older release") == true)
         #expect(
             obstacle(503, #"{"title":"Service Unavailable","code":"not_ready"}"#)?.contains("returned an error") == true
         )

@@ -89,7 +89,8 @@ struct CrashChecker {
                 // A test opens thousands of states, and clearing the default cache would take a quarter of the time.
                 versionCache: VersionCache(partitions: partitions, capacity: 1 << 10)
             ) { events.append($0) }
-            storage.raisedLevel = ClusterLevel.newest
+            // Only in memory, so that the marker adds no crash points.
+            try directory.replaceMarker({ $0.level = ClusterLevel.newest }, write: { _, _ in })
             #expect(storage.inconsistentPartitions.isEmpty, "a crash is not corruption")
             storage.tick(nowMilliseconds: 1)
             return storage

@@ -48,7 +48,7 @@ package struct Advice {
             "To bring back \(name), repair its network if it \(runningPhrase). If it is stopped, "
             + (mayHelpCreateCluster ? "first mark its directory, so that it cannot create a cluster, and then " : "")
             + startInstruction
-            + (mayHelpCreateCluster ? Self.requiredReleaseNote(for: node) : "") + Self.directoryNote(for: node)
+            + Self.directoryNote(for: node)
         return [
             AdviceDocument(
                 when: .canReturn, [name], text,
@@ -99,7 +99,7 @@ package struct Advice {
     func replaceStep(_ node: NodeInfo) -> AdviceDocument {
         let text: String =
             "To bring back \(node.name) as a new member, stop it if it runs, and do not start it before these steps. "
-            + "Its data is moved aside, not deleted" + Self.requiredReleaseNote(for: node)
+            + "Its data is moved aside, not deleted"
             + Self.directoryNote(for: node)
         // The commands name other nodes in `--url`, because the operator may have read this advice from the control
         // port of the node that this step stops.
@@ -290,12 +290,6 @@ package struct Advice {
     }
 
     // MARK: Formatting
-
-    /// A sentence that names the required release, if the node has no `launch` information and so may run a release
-    /// before 0.5.0; otherwise empty. Those releases lack `kv rejoin`, and cannot join with a second invitation.
-    private static func requiredReleaseNote(for node: NodeInfo) -> String {
-        node.launch == nil ? ". These commands need kv 0.5.0 or later on its machine" : ""
-    }
 
     private static func directoryNote(for node: NodeInfo) -> String {
         node.launch?.workingDirectory.map { ". It runs in the directory \($0)" } ?? ""

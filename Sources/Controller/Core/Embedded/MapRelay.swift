@@ -5,10 +5,12 @@ import KVProtocols
 enum MapRelay {
     private static let retryMilliseconds = 50
 
-    /// A reply that carries the map; `nil` unless the sender is listed in the map and has an older map.
+    /// A reply that carries the map; `nil` unless the sender is listed in the map, has an older map, and supports
+    /// the level of this one.
     static func reply(to heartbeat: Heartbeat, with map: ClusterMap?) -> HeartbeatReply? {
         guard let map, map.system != nil, map.cluster == heartbeat.cluster, map.epoch > heartbeat.mapEpoch,
-            map.epoch >= heartbeat.pendingFence ?? 0, let node = map.node(heartbeat.node), node.name == heartbeat.name
+            map.epoch >= heartbeat.pendingFence ?? 0, let node = map.node(heartbeat.node), node.name == heartbeat.name,
+            heartbeat.level ?? 0 >= map.level
         else { return nil }
         // If the sender's data directory was restored from a copy, a recovery has assigned it a new incarnation
         // (directory ID), so the incarnations in the map and in the heartbeat differ. The restored directory is then

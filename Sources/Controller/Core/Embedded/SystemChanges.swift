@@ -23,11 +23,9 @@ struct SystemChanges {
                 node.requiresDistinctZone = view.isolatesZones
                 return node
             })
-        guard map.level >= ClusterLevel.embeddedController,
-            let system = planner.initialMembership(recoveryEpoch: isRecovery ? map.epoch : nil)
-        else {
+        guard let system = planner.initialMembership(recoveryEpoch: isRecovery ? map.epoch : nil) else {
             throw ControllerError(
-                .conflict, "No node can run the controller. Start the nodes with this release and control_listen.")
+                .conflict, "No node can run the controller. Start the nodes with control_listen.")
         }
         return try Seed(store, settings: view.settings).attached(to: map, system: system)
     }
@@ -37,9 +35,6 @@ struct SystemChanges {
     func retire() throws(ControllerError) {
         let map = try view.currentMap()
         guard map.system == nil else { return }
-        guard map.level >= ClusterLevel.embeddedController else {
-            throw ControllerError(.conflict, "Cannot retire the controller during an upgrade. Run kv upgrade finish.")
-        }
         try requireOfAllMembers("control_listen is not set on", "Set it and restart each node") {
             $0.controlAddress != nil
         }

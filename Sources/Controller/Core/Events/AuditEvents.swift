@@ -14,15 +14,15 @@ struct AuditEvents {
         return records.prefix(AuditRecord.batchSize).allSatisfy(record) ? true : nil
     }
 
-    /// Adds an event for the audit record, unless the record is a duplicate or the cluster level is too low.
+    /// Adds an event for the audit record, unless the record is a duplicate.
     /// - Returns: `false` if this controller does not keep the cluster's event log, so that the record must be retried
     ///   later.
     func record(_ record: AuditRecord) -> Bool {
-        guard let map = store.clusterMap, !store.isRetired else { return false }
+        guard store.clusterMap != nil, !store.isRetired else { return false }
         let record = record.truncated
         // A node resends its records if a reply is lost.
         let isDuplicate = store.events.eventLog.events.contains { $0.audit?.id == record.id }
-        guard map.level >= ClusterLevel.auditEvents, !isDuplicate else { return true }
+        guard !isDuplicate else { return true }
         var audit = ClusterEvent.Audit(
             id: record.id,
             time: ControllerClock.iso8601Text(

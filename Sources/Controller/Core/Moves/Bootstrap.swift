@@ -57,9 +57,9 @@ struct Bootstrap {
         guard areAllPresent || hasWaitElapsed && present.count >= requiredCount && view.settings.mode != .founding
         else { return }
         // All present nodes must support the new cluster's level.
-        let level = min(
-            ClusterLevel.newest, present.map { view.heartbeats[$0.id]?.level ?? ClusterLevel.oldest }.min() ?? 0)
-        let isolatesZones: Bool = view.settings.isolatesZones && level >= ClusterLevel.zoneIsolation
+        let level = present.map { view.heartbeats[$0.id]?.level ?? ClusterLevel.oldestRunning }.reduce(
+            ClusterLevel.newest, min)
+        let isolatesZones: Bool = view.isolatesZones
         // While configured nodes are missing, keep waiting if the present nodes are in too few zones, such as on one
         // machine. Zone isolation would leave the partitions with too few replicas.
         guard areAllPresent || !isolatesZones || ZoneIsolation.distinctZoneCount(present.map(\.zone)) >= policy.replicas
@@ -72,13 +72,12 @@ struct Bootstrap {
         }
         let replicaSets = Assignment.initial(
             nodes: nodes, partitions: view.settings.partitions, replicas: policy.replicas)
-        let quorum = level >= ClusterLevel.quorums ? policy.quorum : nil
         do {
             try store.commit { state, map in
                 map = ClusterMap(
                     cluster: state.cluster, name: state.name, epoch: 1, policy: policy,
                     nodes: state.members.map(\.info).sorted { $0.id < $1.id },
-                    partitions: replicaSets.map { Membership(initial: $0, quorum: quorum) }, level: level)
+                    partitions: replicaSets.map { Membership(initial: $0, quorum: policy.quorum) }, level: level)
             }
             store.events.log(
                 .clusterCreated, .info,

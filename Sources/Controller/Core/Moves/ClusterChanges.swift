@@ -23,13 +23,7 @@ struct ClusterChanges {
     }
 
     private func check(_ policy: ReplicationPolicy) throws(ControllerError) {
-        let map = try monitor.view.currentMap()
-        guard map.level >= ClusterLevel.quorums else {
-            throw ControllerError(
-                .conflict,
-                "The replication policy cannot change during this upgrade, because nodes of the old release "
-                    + "take quorum sizes from their own configuration. Finish the upgrade first: kv upgrade")
-        }
+        _ = try monitor.view.currentMap()
         guard policy.replicas <= policyStatus.replicaCapacity else {
             throw ControllerError(
                 .conflict,
@@ -40,11 +34,10 @@ struct ClusterChanges {
         }
     }
 
-    /// Puts the desired replication policy into the cluster map, once the cluster level guarantees that every node
-    /// takes quorum sizes from the partitions' memberships and not from its own configuration.
+    /// Puts the desired replication policy into the cluster map. That waits for a migration, because the policy would
+    /// otherwise change the quorums of memberships without quorum sizes, with no move to keep their writes.
     func adoptPolicy() {
-        guard let map = store.clusterMap, map.level >= ClusterLevel.quorums, map.policy != policyStatus.desiredPolicy
-        else {
+        guard let map = store.clusterMap, !monitor.view.isMigrating, map.policy != policyStatus.desiredPolicy else {
             return
         }
         let policy = policyStatus.desiredPolicy
@@ -57,6 +50,16 @@ struct ClusterChanges {
         store.events.log(.policyChanged, .info, "The policy is changing to \(PolicyStatus.describe(policy))")
     }
 
+    /// Raises the map of an old release to `ClusterLevel.oldestRunning`, once no old node can be serving.
+    func migrateIfDue() {
+        guard monitor.view.isMigrating, UpgradeStatus(view: monitor.view).migrationObstacle == nil else { return }
+        do {
+            try raiseLevel(to: ClusterLevel.oldestRunning)
+        } catch {
+            store.events.logger.debug("migration postponed", metadata: ["reason": "\(error)"])
+        }
+    }
+
     func finishUpgrade() throws(ControllerError) {
         let map = try monitor.view.currentMap()
         guard map.level < ClusterLevel.newest else { return }
@@ -67,15 +70,19 @@ struct ClusterChanges {
                 "Cannot finish the upgrade: \(outdatedNodes.joined(separator: ", ")) did not report the new release yet. "
                     + "Upgrade each node, or remove it with kv remove NODE if it is permanently down.")
         }
+        try raiseLevel(to: ClusterLevel.newest)
+    }
+
+    private func raiseLevel(to level: Int) throws(ControllerError) {
         try store.commit { _, map in
             guard var next = map else { return }
-            next.level = ClusterLevel.newest
+            next.level = level
             next.formerPolicy = next.unsizedPolicy
             // Record the current quorum sizes in the memberships now, before a policy change can alter the sizes.
             next.partitions = next.partitions.map { $0.sized(by: next.unsizedPolicy) }
             map = next
         }
-        store.events.log(.upgraded, .info, "The upgrade is finished: the cluster level is now \(ClusterLevel.newest)")
+        store.events.log(.upgraded, .info, "The upgrade is finished: the cluster level is now \(level)")
         adoptPolicy()
     }
 }

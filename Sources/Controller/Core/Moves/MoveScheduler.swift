@@ -88,7 +88,7 @@ struct MoveScheduler {
         var input = MovePlanner.Input(
             partitions: map.partitions, nodes: nodes, policy: map.policy,
             leaders: view.leaders().map { $0?.plannerStatus },
-            isHalted: isHalted, quorum: map.level >= ClusterLevel.quorums ? map.policy.quorum : nil,
+            isHalted: isHalted, quorum: map.policy.quorum,
             yieldingNodes: yielding)
         input.quarantinedNodes = Self.quarantinedReplicas(in: map, view)
         input.space = spaceEstimator.budget(view)

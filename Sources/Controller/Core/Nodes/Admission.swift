@@ -113,8 +113,8 @@ struct Admission {
             return "The node cannot join: the cluster has reached its limit of \(ControllerSettings.maximumNodes) "
                 + "nodes."
         }
-        if let level = view.clusterMap?.level, heartbeat.level ?? ClusterLevel.oldest < level {
-            return "\(name) runs an older release than the cluster. Install the release that the other nodes run."
+        if let level = view.clusterMap?.level, heartbeat.level ?? 0 < level {
+            return Self.olderReleaseMessage(name)
         }
         // Require a zone only of new nodes. Rejecting existing nodes would make their partitions unavailable as soon as
         // `isolate_zones` is turned on.
@@ -127,6 +127,10 @@ struct Admission {
                 + "sure that its data is not needed."
         }
         return nil
+    }
+
+    static func olderReleaseMessage(_ name: String) -> String {
+        "\(name) runs an older release than the cluster. Install the release that the other nodes run."
     }
 
     /// Compares the heartbeat's sender with the node record of the same name, and decides how to treat the sender.
@@ -207,14 +211,11 @@ struct Admission {
     }
 
     /// Defers the decision about a process that may be a copy.
-    /// - Throws: `.notReady` if the process needs no restrictions while it waits and only has to retry, or if its
-    ///   release cannot handle a reply with such restrictions.
+    /// - Throws: `.notReady` if the process needs no restrictions while it waits and only has to retry.
     private mutating func postpone(_ heartbeat: Heartbeat, _ record: NodeRecord, isOutdated: Bool, _ view: ClusterView)
         throws(ControllerError) -> Decision
     {
-        guard heartbeat.incarnation == record.incarnation,
-            isOutdated || heartbeat.level ?? 0 >= ClusterLevel.embeddedController
-        else {
+        guard heartbeat.incarnation == record.incarnation else {
             throw ControllerError(
                 .notReady, "Another process recently sent a heartbeat as \(record.name). Retry shortly.")
         }

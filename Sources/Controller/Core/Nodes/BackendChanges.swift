@@ -26,9 +26,6 @@ struct BackendChanges {
         guard view.detector.isLive(node.id), let report = view.heartbeats[node.id] else {
             throw ControllerError(.conflict, "\(name) is not up. \(Advice.statusHint)")
         }
-        guard report.level ?? ClusterLevel.oldest >= ClusterLevel.compaction else {
-            throw ControllerError(.conflict, "\(name) runs an older release, which cannot compact. Upgrade it first.")
-        }
         if let change = report.backendChange, change.state == .running {
             throw ControllerError(.conflict, "\(Self.progressText(of: change, on: name)). Wait until it has finished.")
         }
@@ -52,11 +49,7 @@ struct BackendChanges {
     mutating func recordHeartbeat(_ heartbeat: Heartbeat, _ view: ClusterView, events: EventRecorder) {
         guard let change = heartbeat.backendChange else { return }
         let previous = reportedChanges.updateValue(change, forKey: heartbeat.node)
-        // Log only changes, and only above cluster level 5. At that level the cluster can still be downgraded to a
-        // release whose controller cannot read these kinds of event.
-        guard previous?.id != change.id || previous?.state != change.state,
-            view.clusterMap?.level ?? ClusterLevel.oldest > ClusterLevel.oldest
-        else { return }
+        guard previous?.id != change.id || previous?.state != change.state else { return }
         let (kind, message) = Self.event(for: change, on: heartbeat.name)
         // A node keeps reporting its last backend change, so an earlier controller may have logged this event already.
         if previous == nil {

@@ -39,6 +39,7 @@ final class Gatekeeper {
         if recoveryNeed != nil || !admission.mayBeCopy(heartbeat, monitor.view) {
             recovery.compareWithStoredState(heartbeat, as: standing, monitor.view, now: now, events: store.events)
         }
+        if heartbeat.level ?? 0 < ClusterLevel.oldestRunning { return try reject(oldRelease: heartbeat, now: now) }
         if let reply = recovery.stateRequest(to: heartbeat, monitor.view) ?? restoredNodeReply(to: heartbeat) {
             return reply
         }
@@ -118,6 +119,20 @@ final class Gatekeeper {
         var reply = HeartbeatReply(verdict: .refused, reason: reason, cluster: map.cluster, node: heartbeat.node)
         reply.isDropped = true
         return reply
+    }
+
+    /// Rejects a node of a release before 0.6.0.
+    /// - Throws: `.unavailable` until the cluster has migrated. A rejection would stop the node, although the old nodes
+    ///   may be the only ones that serve.
+    private func reject(oldRelease heartbeat: Heartbeat, now: Int) throws(ControllerError) -> HeartbeatReply {
+        guard store.clusterMap != nil, !monitor.view.isMigrating, recoveryNeed == nil else {
+            monitor.recordOldRelease(heartbeat, now: now)
+            throw ControllerError(
+                .unavailable,
+                "\(heartbeat.name) runs a release before 0.6.0. Stop all such nodes, and start them with the "
+                    + "controller's release.")
+        }
+        return reject(heartbeat, Admission.olderReleaseMessage(heartbeat.name))
     }
 
     private func rejectTemporarily(_ heartbeat: Heartbeat) -> HeartbeatReply {

@@ -72,9 +72,6 @@ struct Invitations {
             throw ControllerError(.unavailable, "Nodes cannot join while changes are paused. See kv status")
         }
         let map = try view.currentMap()
-        guard map.level >= ClusterLevel.enrollment else {
-            throw ControllerError(.conflict, "Nodes cannot join this way during an upgrade. Run kv upgrade finish")
-        }
         let conflict: String? =
             ticket.flatMap(clusterMismatchReason)
             ?? nameUnavailableReason(name, isReplacingTicket(name, ticket) ? .replacing : kind)

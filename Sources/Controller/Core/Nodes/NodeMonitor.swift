@@ -22,6 +22,7 @@ final class NodeMonitor {
     private(set) var clockMonitor = ClockMonitor()
     private(set) var traffic = ClusterTraffic()
     private var blockages: [NodeID: Blockage] = [:]
+    private var oldReleaseSeenAt: [NodeID: Int] = [:]
     private var linksMissingSince: [PeerLink: Int] = [:]
     var standbyContext: StandbyContext?
     private var alerts = NodeAlerts()
@@ -46,7 +47,8 @@ final class NodeMonitor {
     var view: ClusterView {
         ClusterView(
             settings: settings, now: clock.monotonic(), startedAt: startedAt, state: store.state,
-            clusterMap: store.clusterMap, detector: detector, heartbeats: lastHeartbeats, blockedEventLoops: blockages,
+            clusterMap: store.clusterMap, detector: detector, heartbeats: lastHeartbeats,
+            oldReleaseSeenAt: oldReleaseSeenAt, blockedEventLoops: blockages,
             linksMissingSince: linksMissingSince, standbyContext: standbyContext)
     }
 
@@ -70,6 +72,7 @@ final class NodeMonitor {
             lastHeartbeats[heartbeat.node]?.settings = previous?.settings
         }
         blockages[heartbeat.node] = nil
+        oldReleaseSeenAt[heartbeat.node] = nil
         traffic.record(heartbeat, hasJustStarted: hasJustStarted, now: now)
         clockMonitor.recordClockOffset(heartbeat, clock: clock)
         alerts.logQuarantines(heartbeat, now: now, events: store.events)
@@ -95,6 +98,14 @@ final class NodeMonitor {
             )
         }
         return true
+    }
+
+    /// Records that a member runs a release before 0.6.0. Its heartbeat is not used otherwise.
+    func recordOldRelease(_ heartbeat: Heartbeat, now: Int) {
+        guard heartbeat.cluster == store.state.cluster, let node = store.state.node(named: heartbeat.name),
+            node.id == heartbeat.node, !node.isRemoved
+        else { return }
+        oldReleaseSeenAt[node.id] = now
     }
 
     func requestCompaction(of name: String) throws(ControllerError) -> Bool {
@@ -133,6 +144,7 @@ final class NodeMonitor {
         alerts.forget(node)
         backendChanges.forget(node)
         blockages[node] = nil
+        oldReleaseSeenAt[node] = nil
     }
 
     private func logChange(_ change: FailureDetector.Change) {

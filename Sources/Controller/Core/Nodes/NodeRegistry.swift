@@ -37,7 +37,7 @@ struct NodeRegistry {
         // certificate.
         if let old, !old.isRemoved, old.invitation == record.invitation {
             record.certifiedSince = old.certifiedSince
-        } else if store.clusterMap?.level ?? 0 >= ClusterLevel.certificateDates {
+        } else if store.clusterMap != nil {
             record.certifiedSince = heartbeat.certificateStart
         }
         try store.commit { [record] state, map in

@@ -18,7 +18,6 @@ struct TokenDistributor {
     init(store: StateStore) { self.store = store }
 
     private var ledger: TokenLedger? { collectedLedger?.merging(store.state.tokens) ?? store.state.tokens }
-    private var supportsClusterTokens: Bool { store.clusterMap?.level ?? 0 >= ClusterLevel.enrollment }
 
     /// The revocations to send to a rejected or removed node, which needs them because it still serves local reads of
     /// its data.
@@ -39,7 +38,7 @@ struct TokenDistributor {
     /// Merges a process's report into the ledger.
     /// - Returns: the merged ledger to send to the process, or `nil` if the process already has it.
     mutating func exchange(_ report: TokenReport) -> TokenLedger? {
-        guard supportsClusterTokens || report.digest != nil || ledger != nil else { return nil }
+        guard store.clusterMap != nil || report.digest != nil || ledger != nil else { return nil }
         let current = ledger ?? TokenLedger()
         var merged = current.merging(report.ledger)
         if merged.digest != current.digest {
@@ -54,7 +53,7 @@ struct TokenDistributor {
     }
 
     mutating func saveIfDue(now: Int) {
-        guard supportsClusterTokens, !store.isReadOnly, now >= nextSaveAt, let ledger,
+        guard store.clusterMap != nil, !store.isReadOnly, now >= nextSaveAt, let ledger,
             ledger.digest != store.state.tokens?.digest
         else { return }
         nextSaveAt = now + 1_000
@@ -130,12 +129,6 @@ struct TokenDistributor {
 
     func currentLedger(_ view: ClusterView) throws(ControllerError) -> TokenLedger {
         _ = try view.currentMap()
-        guard supportsClusterTokens else {
-            throw ControllerError(
-                .conflict,
-                "Tokens are not cluster-wide during this upgrade. Run kv upgrade finish, or change tokens.json on every "
-                    + "machine")
-        }
         guard let ledger, !ledger.tokens.isEmpty else {
             throw ControllerError(.notReady, "The controller is still collecting the tokens. Retry shortly.")
         }

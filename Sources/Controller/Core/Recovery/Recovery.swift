@@ -282,13 +282,13 @@ struct Recovery {
     {
         let (responses, request) = (vetting.trustedResponses, round.request)
         let olderReleaseNodes: [String] = senders(of: round.cluster, view).filter {
-            $0.standing.permits(.reportState) && $0.heartbeat.level ?? 0 < ClusterLevel.quorums
+            $0.standing.permits(.reportState) && $0.heartbeat.level ?? 0 < ClusterLevel.oldestRunning
         }.map(\.heartbeat.name)
         guard olderReleaseNodes.isEmpty else {
             throw ControllerError(
                 .conflict,
-                "Cannot recover while nodes run an older release: \(olderReleaseNodes.joined(separator: ", ")). Restart them "
-                    + "with this release, one at a time, then retry.")
+                "Cannot recover while nodes run an older release: \(olderReleaseNodes.joined(separator: ", ")). Stop them all, "
+                    + "start them with this release, and retry.")
         }
         for name in request.restored + request.included where round.responses[name] == nil {
             guard !round.failedNodes.contains(name) else {

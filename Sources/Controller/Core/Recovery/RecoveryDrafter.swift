@@ -48,7 +48,9 @@ struct RecoveryDrafter {
         let nodesToStop = Set(plan.droppedNodes + possibleControllers).sorted()
         var map = newest
         map.epoch = epoch
-        map.level = max(maps.map(\.level).max() ?? 0, ClusterLevel.quorums)
+        map.level = max(maps.map(\.level).max() ?? 0, ClusterLevel.oldestRunning)
+        // Replicas can still hold memberships without quorum sizes, whose meaning must survive a policy change.
+        if newest.level < ClusterLevel.oldestRunning { map.formerPolicy = newest.unsizedPolicy }
         map.partitions = plan.partitions
         map.nodes = records.filter { !$0.isRemoved }.map(\.info).sorted { $0.id < $1.id }
         let formerNodes: [NodeInfo] = silentNodes.filter { !keptNodes.contains($0) }
@@ -88,7 +90,7 @@ struct RecoveryDrafter {
             // A node that has left the cluster only supplies its remaining data.
             acceptsReplicas: map.node(heartbeat.node)?.isDraining == false,
             weight: heartbeat.weight ?? PlacementNode.defaultWeight
-        ).withZoneIsolation(view.settings.isolatesZones && map.level >= ClusterLevel.zoneIsolation)
+        ).withZoneIsolation(view.isolatesZones)
         var reportingNode = RecoveryPlan.ReportingNode(node: node, isRestored: isRestored, holdings: response.holdings)
         reportingNode.wasDroppedByRecovery = Self.wasDroppedByRecovery(heartbeat, map)
         return reportingNode
@@ -187,7 +189,7 @@ struct RecoveryDrafter {
     /// inference does not hold below cluster level 6, where the map has the policy with which the cluster was
     /// created.
     private func inferredPolicy(in map: ClusterMap) -> ReplicationPolicy? {
-        map.level >= ClusterLevel.quorums && map.policy != view.settings.policy ? map.policy : nil
+        map.level > ClusterLevel.oldestStored && map.policy != view.settings.policy ? map.policy : nil
     }
 
     /// Whether the map shows that the node's data directory is outdated: the map has a different incarnation or a

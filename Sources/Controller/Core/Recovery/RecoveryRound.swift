@@ -27,7 +27,7 @@ struct RecoveryRound {
     /// Records the node's response if the heartbeat carries one. Returns a reply that requests the node's state if the
     /// node has not responded yet, and otherwise `nil`.
     mutating func stateRequest(to heartbeat: Heartbeat, as standing: Standing, _ view: ClusterView) -> HeartbeatReply? {
-        guard heartbeat.cluster == cluster, heartbeat.level != nil else { return nil }
+        guard heartbeat.cluster == cluster else { return nil }
         if !heartbeat.health.ok {
             failedNodes.insert(heartbeat.name)
             responses[heartbeat.name] = nil
@@ -47,8 +47,7 @@ struct RecoveryRound {
         return Self.stateRequest(to: heartbeat, cluster: cluster, fence: fenceEpoch)
     }
 
-    /// A heartbeat reply that requests the node's state. Nodes that understand the request ignore the rest of the
-    /// reply.
+    /// A heartbeat reply that requests the node's state. The node ignores the rest of the reply.
     static func stateRequest(to heartbeat: Heartbeat, cluster: UInt64, fence: UInt64) -> HeartbeatReply {
         var reply = HeartbeatReply(
             verdict: .welcome, cluster: cluster, node: heartbeat.node, nextMilliseconds: Self.nextHeartbeatMilliseconds)

@@ -25,16 +25,10 @@ struct DrainReport {
                 free: traffic.freeBytes(of: receiver))
         }.sorted { $0.node < $1.node }
         let shortage = ShortageDocument(forecast.shortage, view)
-        // Nodes of earlier releases do not report `bytesForMoves`, which the planner needs. Check their free space here
-        // instead.
-        let overfilled: [String] = nodes.filter { node in
-            view.heartbeats.values.contains { $0.name == node.node && $0.bytesForMoves == nil }
-                && node.free ?? .max < node.bytes
-        }.map(\.node)
         var plan = DrainPlanDocument(
             partitions: forecast.movedReplicaCount, bytes: UInt64(forecast.movedReplicaCount) * bytesPerReplica,
             nodes: nodes,
-            short: (overfilled + (shortage?.nodes ?? [])).sorted(),
+            short: (shortage?.nodes ?? []).sorted(),
             reason: node.isDraining ? nil : Dispensability.objection(to: .drain, node, view))
         plan.waitingForSpace = shortage
         return plan

@@ -23,7 +23,7 @@ struct PolicyStatus {
     }
 
     func document(of map: ClusterMap, alarm: MassFailureAlarm) -> PolicyDocument {
-        let policy: ReplicationPolicy = map.level >= ClusterLevel.quorums ? desiredPolicy : map.policy
+        let policy: ReplicationPolicy = desiredPolicy
         let replicaCapacity: Int = replicaCapacity
         // A standby (which reports the status while no controller is active) has no record of the last `kv policy`
         // command. Like a recovery, it assumes that a policy that differs from the configuration was set by that
@@ -43,11 +43,7 @@ struct PolicyStatus {
     var unappliedNote: String? {
         let configured: ReplicationPolicy = view.settings.policy
         // A standby has no record of the last `kv policy` command, and would advise undoing that command.
-        guard let map = view.clusterMap, view.settings.mode != .standby else { return nil }
-        if map.level < ClusterLevel.quorums, map.policy != desiredPolicy {
-            return "The policy changes from \(Self.describe(map.policy)) to \(Self.describe(desiredPolicy)) when the "
-                + "upgrade is finished (kv upgrade)"
-        }
+        guard view.clusterMap != nil, view.settings.mode != .standby else { return nil }
         guard configured != desiredPolicy, configured != view.state.overriddenPolicy else { return nil }
         let cause: String = view.state.policy == nil ? "is weaker than the current policy" : "kv policy has overridden,"
         return

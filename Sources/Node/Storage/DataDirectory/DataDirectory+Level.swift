@@ -58,25 +58,37 @@ extension DataDirectory {
     package static func level(of path: String) throws(StorageError) -> Int {
         try readMarker("\(canonicalPath(of: path))/.kv/\(backendMarkerName)", SystemDisk()).level
     }
-}
 
-extension NodeStorage {
-    /// The highest cluster level whose formats may be written to the data directory. `raise(to:)` raises it.
-    public var level: Int { raisedLevel ?? directory.level }
+    /// Like `level(of:)`, but returns `nil` for a directory in which no node has stored anything yet.
+    package static func levelOfJournal(in path: String) throws(StorageError) -> Int? {
+        guard try storedBackendType(of: path) != nil else { return nil }
+        let (kvDirectory, disk) = ("\(canonicalPath(of: path))/.kv", SystemDisk())
+        guard try disk.entryNames(in: kvDirectory).contains("journal"),
+            try disk.entryNames(in: "\(kvDirectory)/journal").contains(where: { SegmentHeader.number(of: $0) != nil })
+        else { return nil }
+        return try level(of: path)
+    }
 
     /// Allows the formats of a higher cluster level, `level`, in the data directory. From then on, older binaries
     /// reject the directory. Blocks until the change is durable. Has no effect if the directory already has that
     /// cluster level or a higher one.
     /// - Throws: `.full`, `.readOnly`, `.io`. After an error, no data in that level's formats may be stored.
-    public func raise(to level: Int) throws(StorageError) {
-        guard level > self.level else { return }
-        try directory.ballast.retryingOnFullDisk { () throws(StorageError) in
-            try directory.replaceMarker { marker in
+    package func raise(to level: Int) throws(StorageError) {
+        guard level > currentLevel else { return }
+        try ballast.retryingOnFullDisk { () throws(StorageError) in
+            try replaceMarker { marker in
                 marker.level = level
             } write: { bytes, path throws(StorageError) in
-                try FileReplacement.write(bytes, to: path, on: directory.disk)
+                try FileReplacement.write(bytes, to: path, on: disk)
             }
         }
-        raisedLevel = level
     }
+}
+
+extension NodeStorage {
+    /// The highest cluster level whose formats may be written to the data directory. `raise(to:)` raises it.
+    public var level: Int { directory.currentLevel }
+
+    /// See `DataDirectory.raise(to:)`.
+    public func raise(to level: Int) throws(StorageError) { try directory.raise(to: level) }
 }

@@ -16,8 +16,6 @@ public final class DataDirectory: Sendable {
     public let backendType: String
     /// A random number chosen when the directory was created.
     public let identity: UInt64
-    /// The cluster level that a binary had to support to read the data, as of when the directory was opened.
-    public let level: Int
     /// Whether the directory had no data and was initialized when it was opened.
     public let isNew: Bool
     /// The disk space that is reserved for use when the disk is full.
@@ -91,7 +89,6 @@ public final class DataDirectory: Sendable {
             throw error
         }
         identity = storedMarker.identity
-        level = storedMarker.level
         cachedMarker = Mutex(storedMarker)
         if newIdentity != nil { ballast.detectEarlierShortage() }
     }
@@ -107,8 +104,7 @@ public final class DataDirectory: Sendable {
 
     var currentMarker: DirectoryMarker { cachedMarker.locked { $0 } }
 
-    /// The directory's current cluster level. Unlike `level`, it includes any increase since the directory was
-    /// opened.
+    /// The cluster level that a binary must support to read the data.
     package var currentLevel: Int { currentMarker.level }
 
     /// Changes the marker. May be called from any thread. `write` must durably replace the file at the given path.
