@@ -18,7 +18,7 @@ let common: [Target] = [
     module("KVEssentials", in: "Common/Essentials", ["KVSystem", .system]),
     module("KVDocuments", in: "Common/Documents"),
     module(
-        "KVConfiguration", in: "Common/Configuration", ["KVProtocols", "KVJSON", "CAssets", .system],
+        "KVConfiguration", in: "Common/Configuration", ["KVProtocols", "KVJSON", "KVEssentials", "CAssets"],
         exclude: ["Assets"]),
     module("KVSnapshot", in: "Common/Snapshot", ["KVProtocols"]),
     .target(name: "CAssets", path: "Sources/Common/CAssets"),

@@ -73,7 +73,7 @@ import Testing
         #expect {
             try ClusterConfiguration.load(path: "/nonexistent/kv.json", knownBackends: [])
         } throws: { error in
-            "\(error)".hasPrefix("/nonexistent/kv.json: cannot open the file: ")
+            "\(error)".hasPrefix("/nonexistent/kv.json: cannot read the file: ")
         }
     }
 }
