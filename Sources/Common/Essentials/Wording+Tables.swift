@@ -4,7 +4,7 @@ extension Wording {
         table(rows) { cell, column, width in column == rows[0].count - 1 ? cell : padded(cell, to: width) }
     }
 
-    /// The lines of a table of figures, in which only the first column is aligned left.
+    /// The lines of a table of numbers, in which only the first column is aligned left.
     package static func table(alignedRight rows: [[String]]) -> [String] {
         table(rows) { cell, column, width in
             column == 0 ? padded(cell, to: width) : padded("", to: width - cell.count) + cell
