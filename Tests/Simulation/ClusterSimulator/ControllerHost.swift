@@ -1,7 +1,7 @@
-import KVController
 import KVProtocols
 import Synchronization
 
+@testable import KVController
 @testable import KVSimulatedStorage
 @testable import KVSimulator
 
@@ -12,6 +12,8 @@ final class ControllerHost {
     /// The newest map that any controller process has published.
     private(set) var map: ClusterMap?
     private var core: ControllerCore?
+    /// The separate controller's release, unless it is this one.
+    private var oldRelease: OldRelease?
     private let backend = FakeBackend()
     private let time: Timeline
     private var published: [UInt64: ClusterMap] = [:]
@@ -24,11 +26,14 @@ final class ControllerHost {
 
     /// When a heartbeat from each node name last reached any controller.
     var lastHeartbeats: [String: UInt64] = [:]
+    /// Receives the previous and the new map.
+    var onNewMap: (ClusterMap, ClusterMap) -> Void = { _, _ in }
     var afterTick: (ControllerCore) -> Void = { _ in }
 
     init(_ scenario: Scenario, time: Timeline) {
         self.scenario = scenario
         self.time = time
+        oldRelease = scenario.oldRelease
         clock = ControllerClock(monotonic: { Int(time.now / 1_000) }, wall: { Int(time.wallMilliseconds) })
         settings = ControllerSettings(
             cluster: "simulated", partitions: scenario.partitions, policy: scenario.policy, nodes: scenario.names,
@@ -64,7 +69,7 @@ final class ControllerHost {
             core = try ControllerCore(
                 settings: settings, backend: backend, logger: TraceLog.logger(Self.name, time: time), clock: clock,
                 random: Randomness(time.random.next()))
-            if core?.isRetired != true, core?.clusterMap != map {
+            if core?.isRetired != true, core?.clusterMap.map({ oldRelease?.downgraded($0) ?? $0 }) != map {
                 time.fail(.durability, "the controller lost a published map in a restart")
             }
         } catch {
@@ -73,6 +78,20 @@ final class ControllerHost {
     }
 
     func crash() { core = nil }
+
+    /// Stops the separate controller, and leaves the state that its old release would have stored.
+    func upgrade() {
+        crash()
+        var store = ControllerStore(backend: backend)
+        let stored: StoredState = try! store.load()
+        try! store.save(stored.state!, map: stored.map.map(oldRelease.take()!.downgraded))
+    }
+
+    func deliverToSeparate(_ heartbeat: Heartbeat) -> HeartbeatReply? {
+        func send(_ heartbeat: Heartbeat) -> HeartbeatReply? { callSeparate { try $0.heartbeat(heartbeat) } }
+        guard let oldRelease else { return send(heartbeat) }
+        return oldRelease.exchange(heartbeat, with: send)
+    }
 
     func setDiskFull(_ isFull: Bool) {
         backend.state.withLock { $0.failures = Array(repeating: SimulatedDisk.full, count: isFull ? 1_000 : 0) }
@@ -88,7 +107,7 @@ final class ControllerHost {
     @discardableResult
     func callSeparate<Value>(_ body: (ControllerCore) throws -> Value) -> Value? {
         guard let core else { return nil }
-        defer { check(core) }
+        defer { check(core, of: oldRelease) }
         do {
             return try body(core)
         } catch {
@@ -97,9 +116,9 @@ final class ControllerHost {
         }
     }
 
-    func check(_ core: ControllerCore) {
+    func check(_ core: ControllerCore, of release: OldRelease?) {
         for text in core.checkInvariants() { time.fail(.invariants, "controller: \(text)") }
-        core.clusterMap.map(record)
+        if let map = core.clusterMap { record(release?.downgraded(map) ?? map) }
     }
 
     func record(_ next: ClusterMap) {
@@ -107,6 +126,7 @@ final class ControllerHost {
             time.fail(.invariants, "there are two maps of epoch \(next.epoch)")
         }
         guard next.epoch > map?.epoch ?? 0 else { return }
+        if let map { onNewMap(map, next) }
         for membership in next.partitions where settings.isolatesZones {
             let zones: [String] = membership.members.compactMap { next.node($0)?.zone }
             if Set(zones).count < zones.count {

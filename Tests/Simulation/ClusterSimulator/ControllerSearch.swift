@@ -49,9 +49,7 @@ struct ControllerSearch {
         controller.lastHeartbeats[heartbeat.name] = time.now
         controller[name]?.overhear(heartbeat)
         let reply =
-            name == ControllerHost.name
-            ? controller.callSeparate { try $0.heartbeat(heartbeat) }
-            : controller[name]?.call { try $0.heartbeat(heartbeat) }
+            name == ControllerHost.name ? controller.deliverToSeparate(heartbeat) : controller[name]?.deliver(heartbeat)
         if reply?.controller == nil { process.searchedAt = time.now }
         guard let map = reply?.map else { return reply }
         if reply?.isRelay == true { time.count(.relayedMaps) }

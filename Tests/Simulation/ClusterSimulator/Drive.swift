@@ -32,6 +32,8 @@ final class Drive: @unchecked Sendable {
     var volume: Volume?
     /// The cluster has continued without this node, so the node may be ordered to move its data aside.
     var isAbandoned = false
+    /// Whether a process of this release, unlike an `OldRelease`, has opened the node's storage.
+    var hasRunThisRelease = false
     private(set) var disk = SimulatedDisk()
     private(set) var backend: FakeBackend
     private(set) var wasCorrupted = false

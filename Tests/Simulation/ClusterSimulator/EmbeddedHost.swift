@@ -32,7 +32,11 @@ final class EmbeddedHost: SystemPartition, @unchecked Sendable {
         tick()
     }
 
-    var status: SystemStatus { process.core.systemReplica.statusBoard.status }
+    var status: SystemStatus {
+        var status: SystemStatus = process.core.systemReplica.statusBoard.status
+        if process.oldRelease != nil { status.map?.level = ClusterLevel.newest }
+        return status
+    }
 
     var hasDetectedCluster: Bool { core?.hasDetectedCluster ?? false }
 
@@ -74,7 +78,30 @@ final class EmbeddedHost: SystemPartition, @unchecked Sendable {
         }
     }
 
+    func deliver(_ heartbeat: Heartbeat) -> HeartbeatReply? {
+        func send(_ heartbeat: Heartbeat) -> HeartbeatReply? { call { try $0.heartbeat(heartbeat) } }
+        guard let release = process.oldRelease else { return send(heartbeat) }
+        return release.exchange(heartbeat, with: send)
+    }
+
     func run(_ request: SystemRequest) -> SystemResponse {
+        guard let level = process.oldRelease?.level else { return runAndRecord(request) }
+        switch request {
+        case .compareAndSwap(SystemPersistence.headRecordNumber, let value, let version):
+            let head: [UInt8] = OldRelease.head(value, atLevel: level)
+            return runAndRecord(.compareAndSwap(SystemPersistence.headRecordNumber, head, version))
+        case .create(SystemPersistence.headRecordNumber, let value, let ballot):
+            let head: [UInt8] = OldRelease.head(value, atLevel: level)
+            return runAndRecord(.create(SystemPersistence.headRecordNumber, head, ballot))
+        case .read(SystemPersistence.headRecordNumber):
+            let response: SystemResponse = runAndRecord(request)
+            guard case .value(let value, let version) = response else { return response }
+            return .value(OldRelease.head(value, atLevel: ClusterLevel.newest), version)
+        default: return runAndRecord(request)
+        }
+    }
+
+    private func runAndRecord(_ request: SystemRequest) -> SystemResponse {
         guard case .compareAndSwap(SystemPersistence.headRecordNumber, let value, _) = request else {
             return wait(for: request)
         }
@@ -101,7 +128,7 @@ final class EmbeddedHost: SystemPartition, @unchecked Sendable {
             call { core -> Void? in
                 core.tick()
                 guard !isRecovering, let active = core.activeCore() else { return nil }
-                controller.check(active)
+                controller.check(active, of: process.oldRelease)
                 return controller.afterTick(active)
             }
         }

@@ -19,7 +19,7 @@ struct HeartbeatLoop: @unchecked Sendable {
         process.put(
             .report { report in
                 var heartbeat = process.exchange.heartbeat(from: report)
-                heartbeat.level = process.releaseLevel
+                if let release = process.oldRelease { heartbeat.level = release.level }
                 heartbeat.unreachable = process.endpoint.unreachable
                 heartbeat = network.tamperer?.alter(heartbeat) ?? heartbeat
                 if process.exchange.session.holdingsRecipient != nil {
@@ -77,7 +77,7 @@ struct HeartbeatLoop: @unchecked Sendable {
 
     private func deliver(_ heartbeat: Heartbeat) -> HeartbeatReply? {
         controller.lastHeartbeats[heartbeat.name] = time.now
-        return controller.call { try $0.heartbeat(heartbeat) }
+        return controller.deliverToSeparate(heartbeat)
     }
 
     private func fail(retryingAfter milliseconds: Int?) {

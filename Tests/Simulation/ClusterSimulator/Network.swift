@@ -19,8 +19,6 @@ final class Network {
     /// The bytes per second of each connection that is opened from now on; `nil` is unlimited.
     var bandwidth: UInt64?
     var tamperer: MessageMutator?
-    /// Sees each message, with the name of its recipient.
-    var onSend: ((PeerMessage, String) -> Void)?
     /// The bytes that connections with a bandwidth have carried.
     fileprivate(set) var carriedBytes = 0
     /// The values that leaders have sent to followers.
@@ -83,6 +81,7 @@ final class Endpoint: PeerLinks, @unchecked Sendable {
     /// The transport shares the core's event loop, so a blocked core sends no keepalives.
     var blockedUntil: UInt64 = 0
     var copy: NodeHost.Copy?
+    var isOfOldRelease = false
     private(set) var hasVoted = false
     private(set) var disconnections = 0
     private let time: Timeline
@@ -156,10 +155,7 @@ final class Endpoint: PeerLinks, @unchecked Sendable {
         guard let link = links.first(where: { $0.peer.id == node }), let connection = link.outgoing,
             connection.isEstablished
         else { return }
-        for message in messages {
-            record(message, to: node)
-            network.onSend?(message, link.peer.name)
-        }
+        for message in messages { record(message, to: node) }
         let messages = network.tamperer.map { messages.flatMap($0.alter) } ?? messages
         if let wire = connection.wire { wire.send(messages) } else { transmit(messages, over: connection) }
     }
@@ -222,7 +218,9 @@ final class Endpoint: PeerLinks, @unchecked Sendable {
         let name: String = link.peer.name
         let target: String = copy?.siblings.contains(name) == true ? Self.host(ofCopy: name) : name
         guard identity.cluster != 0, let other = network.listeners[target], isReachable(other) else { return }
-        guard let back = other.link(to: identity), self.link(to: other.identity) === link else {
+        guard isOfOldRelease == other.isOfOldRelease, let back = other.link(to: identity),
+            self.link(to: other.identity) === link
+        else {
             return time.count(.rejectedGreetings)
         }
         let objection = back.boots.rejectionReason(

@@ -15,8 +15,8 @@ final class NodeHost: @unchecked Sendable {
 
     let name: String
     var copy: Copy?
-    /// The highest cluster level of the installed release, which applies from the next start.
-    var releaseLevel: Int
+    /// The installed release, unless it is this one. It applies from the next start.
+    var oldRelease: OldRelease?
     private(set) var drive: Drive
     private(set) var process: NodeProcess?
     private(set) var listener: RedisListener?
@@ -32,7 +32,7 @@ final class NodeHost: @unchecked Sendable {
         self.controller = controller
         self.network = network
         self.time = time
-        releaseLevel = scenario.firstLevel
+        oldRelease = scenario.oldRelease
         drive = Drive(scenario, host: name, time: time)
     }
 
@@ -60,9 +60,9 @@ final class NodeHost: @unchecked Sendable {
             }
         }
         do {
-            let process = try NodeProcess(settings, scenario: scenario, drive: drive, network: network, time: time)
+            let process = try NodeProcess(
+                settings, as: oldRelease, scenario: scenario, drive: drive, network: network, time: time)
             self.process = process
-            process.releaseLevel = releaseLevel
             process.discardData = { [weak self] in self?.wipe(downFor: 0) }
             process.endpoint.copy = copy
             if copy == nil { controller.attach(process) }

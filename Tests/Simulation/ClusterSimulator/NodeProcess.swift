@@ -1,3 +1,4 @@
+import KVMigration
 import KVProtocols
 import KVReplication
 import KVPeers
@@ -20,8 +21,8 @@ final class NodeProcess: @unchecked Sendable {
     let endpoint: Endpoint
     let exchange: HeartbeatExchange
     let drive: Drive
-    /// The highest cluster level that its heartbeats announce.
-    var releaseLevel: Int = ClusterLevel.newest
+    /// `nil` if it runs this release.
+    let oldRelease: OldRelease?
     /// The core wants the next heartbeat early.
     var isHurried = false
     /// Its heartbeats are lost.
@@ -41,8 +42,12 @@ final class NodeProcess: @unchecked Sendable {
     private var scheduledReads = 0
     private var hasUnannouncedReads = false
 
-    init(_ settings: NodeSettings, scenario: Scenario, drive: Drive, network: Network, time: Timeline) throws {
+    init(
+        _ settings: NodeSettings, as oldRelease: OldRelease?, scenario: Scenario, drive: Drive, network: Network,
+        time: Timeline
+    ) throws {
         self.drive = drive
+        self.oldRelease = oldRelease
         self.time = time
         let (relay, logger) = (Relay(), TraceLog.logger(settings.name, time: time))
         let uptime = time.random.around(1_000_000_000)
@@ -53,6 +58,11 @@ final class NodeProcess: @unchecked Sendable {
         let directory = try DataDirectory(
             path: "/data", backendType: settings.backend, disk: drive.disk, newIdentity: time.random.next() | 1,
             reserveUnitBytes: scenario.space == nil ? Reserves.defaultUnitBytes : SpaceScenario.unit)
+        if drive.hasRunThisRelease, directory.currentLevel < ClusterLevel.oldestRunning {
+            time.fail(.durability, "an old release could open the data that \(settings.name) has written since")
+        }
+        if oldRelease == nil { try Migration.raiseMarker(of: directory) }
+        drive.hasRunThisRelease = oldRelease == nil
         var storageSettings = NodeStorage.Settings(
             seed: settings.digestSeed, segmentBytes: 8_192, flushOperations: scenario.flushOperations,
             scrubBytesPerSecond: 4 << 20, scrubPassMilliseconds: 3_000)
@@ -66,6 +76,7 @@ final class NodeProcess: @unchecked Sendable {
         exchange = HeartbeatExchange(settings: settings, session: session, clock: clock, logger: logger)
         let stored = try storage.boot(settings, newIncarnation: time.random.next() | 1)
         endpoint = Endpoint(stored.identity, network: network, time: time)
+        endpoint.isOfOldRelease = oldRelease != nil
         stored.map.map(endpoint.update)
         core = NodeCore(
             settings: settings, storage: storage, stored: stored, links: endpoint, logger: logger, clock: clock,

@@ -48,7 +48,7 @@ enum ClusterProfile: String, CaseIterable {
     case watches
     /// Mostly deletes and listings, on nodes whose timeouts differ. Known runs of tombstones must hold no value.
     case listings
-    /// Start at an older cluster level, with a `RollingUpgrade` during the faults.
+    /// Start at an older cluster level, with a `StopAllMigration` during the faults.
     case upgrades, embeddedUpgrades
 
     var hasControlPorts: Bool {
@@ -118,8 +118,8 @@ struct Scenario {
     let names: [String]
     let policy: ReplicationPolicy
     let profile: ClusterProfile
-    /// The cluster level of the release that the nodes start with.
-    let firstLevel: Int
+    /// The release that the processes start with, unless it is this one.
+    let oldRelease: OldRelease?
     let partitions: Int
     let keys: [Key]
     let faults: [ClusterFault]
@@ -137,10 +137,9 @@ struct Scenario {
 
     init(_ profile: ClusterProfile, seed: UInt64, random: inout KVSimulator.Random) {
         self.profile = profile
-        let oldestLevel = profile.hasControlPorts ? ClusterLevel.embeddedController : ClusterLevel.oldest
-        firstLevel =
-            profile == .upgrades || profile == .embeddedUpgrades
-            ? random.pick(Array(oldestLevel..<ClusterLevel.newest)) : ClusterLevel.newest
+        // Level 5 is the only one without quorum sizes, and level 8 the first with an embedded controller.
+        let oldLevels: [ClusterProfile: [Int]] = [.upgrades: [5, 5, 5, 7, 10], .embeddedUpgrades: [8, 10]]
+        oldRelease = oldLevels[profile].map { OldRelease(level: random.pick($0)) }
         policy =
             if profile == .policies {
                 Self.policies[Int(seed % UInt64(Self.policies.count))]
@@ -159,8 +158,8 @@ struct Scenario {
             Key(unchecked: Array((profile == .listings ? "k\($0 / 5)/\($0)" : "k\($0)").utf8))
         }.sorted()
         faults =
-            [.swarm, .embedded, .redis, .lax, .laxRedis].contains(profile)
-            ? Array(random.shuffled(profile.faults).prefix(7))
+            [.swarm, .embedded, .redis, .lax, .laxRedis, .upgrades].contains(profile)
+            ? Array(random.shuffled(profile.faults).prefix(profile == .upgrades ? 5 : 7))
             // With few kinds of fault, some runs have no reset, which would excuse missing changes.
             : profile == .watches ? Array(random.shuffled(profile.faults).prefix(2)) : profile.faults
         faultInterval = random.pick([400_000, 900_000])
@@ -184,6 +183,9 @@ struct Scenario {
     }
     var hasSeparateController: Bool { !profile.hasControlPorts || profile == .retirement }
     func zone(of name: String) -> String { profile == .zones ? "z\(names.firstIndex(of: name)! / 2)" : "" }
+    /// Level 5 ignored the configured policy, which therefore takes effect with the migration. With the policy that
+    /// the simulation uses for this, no partition could replace a wiped replica.
+    var migratesToAnotherPolicy: Bool { oldRelease?.level == ClusterLevel.oldestStored && !faults.contains(.wipe) }
     var hasSlowDisks: Bool { readLatency >= 1_000 }
     var partitionIDs: [PartitionID] { (0..<partitions).map { PartitionID(UInt16($0)) } }
 }

@@ -98,7 +98,7 @@ final class SimulatedCluster {
     private func run(_ profile: ClusterProfile) {
         time.trace("\(scenario)")
         controller.afterTick = HealthOracle(self).check
-        let upgrade = scenario.firstLevel < ClusterLevel.newest ? RollingUpgrade(self) : nil
+        let upgrade = scenario.oldRelease.map { _ in StopAllMigration(self) }
         controller.start()
         for host in hosts { host.start() }
         // The founder first waits for an existing cluster, and the faults should hit the steps after that wait.
@@ -117,7 +117,7 @@ final class SimulatedCluster {
             followAdvice()
             if scenario.profile.hasControlPorts { injector.embedded.finishCommands(draining: injector.draining) }
             if scenario.profile.hasControlPorts, controller.map?.system == nil { return "there is no system partition" }
-            return missingResponse ?? redis?.unfinishedWork ?? filler?.missingReserve ?? upgrade?.problem
+            return missingResponse ?? redis?.unfinishedWork ?? filler?.missingReserve ?? upgrade?.problem()
                 ?? problem(draining: injector.draining)
         }
         if let redis, time.violations.isEmpty {
@@ -268,7 +268,7 @@ final class SimulatedCluster {
         }
         let members = processes.filter { membership.contains($0.core.cluster.me) }
         guard let policy = controller.map?.policy, !membership.isJoint, members.count == policy.replicas,
-            membership.quorum == (controller.map?.level == ClusterLevel.oldest ? nil : policy.quorum)
+            membership.quorum == (controller.map?.level == ClusterLevel.oldestStored ? nil : policy.quorum)
         else { return "has the replicas \(TraceFormat.text(membership))" }
         guard let leader = members.first(where: { $0.core.replicas[partition]?.machine.isSynced == true }) else {
             return "has no leader whose followers are in sync"
