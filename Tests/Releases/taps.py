@@ -4,46 +4,25 @@ import collections
 import re
 import socket
 import struct
-import threading
 from collections.abc import Iterator
+
+from harness.relay import Relay, receive, send
 
 HELLO, WELCOME, PING, MESSAGES = 1, 2, 4, 5
 GREETINGS = {HELLO: "hello", WELCOME: "welcome", PING: "ping", 8: "checksum"}
 
 
-class Tap:
-    """Listens on the loopback for one server, which listens there, too."""
-
-    def __init__(self, port: int, target: int) -> None:
-        self.target = target
+class Tap(Relay):
+    def __init__(self, target: tuple[str, int], address: tuple[str, int]) -> None:
         self.streams: list[bytearray] = []
-        """One direction of a connection each: what the caller said, then what was answered."""
-        self.listener = socket.create_server(("127.0.0.1", port))
-        threading.Thread(target=self._accept, daemon=True).start()
+        """One direction of a connection each."""
+        super().__init__(target, address)
 
-    def _accept(self) -> None:
-        while True:
-            near, _ = self.listener.accept()
-            try:
-                far = socket.create_connection(("127.0.0.1", self.target), 2)
-            except OSError:
-                near.close()
-                continue
-            far.settimeout(None)
-            for source, sink in ((near, far), (far, near)):
-                stream = bytearray()
-                self.streams.append(stream)
-                threading.Thread(target=self._pass, args=(source, sink, stream), daemon=True).start()
-
-    def _pass(self, source: socket.socket, sink: socket.socket, stream: bytearray) -> None:
-        try:
-            while data := source.recv(65_536):
-                stream += data
-                sink.sendall(data)
-            sink.shutdown(socket.SHUT_WR)
-        except OSError:
-            for end in (source, sink):
-                end.close()
+    async def copy(self, source: socket.socket, sink: socket.socket) -> None:
+        self.streams.append(stream := bytearray())
+        while data := await receive(source):
+            stream += data
+            await send(sink, data)
 
 
 def frames(stream: bytes) -> Iterator[bytes]:

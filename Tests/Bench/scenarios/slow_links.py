@@ -5,7 +5,9 @@ read of another key of the partition, and the first read of a key of the transac
 until all replicas are in sync, and saves a snapshot. It fails if a value is wrong or a step does not finish.
 """
 
+import asyncio
 import os
+import socket
 import time
 
 import options
@@ -15,12 +17,30 @@ from harness.cluster import Cluster
 from harness.configuration import CONTROLLER, node_names
 from harness.http import request
 from harness.ports import free_address, host_port
-from harness.throttle import Throttle
+from harness.relay import CHUNK_BYTES, Relay, receive, send
 from harness.waiting import eventually
 
 BYTES = 15_000_000
 PATIENCE = 300
 KEY = "/kv/%7Bredis%7D0%2F{}?timeout=2000"
+
+
+class Throttle(Relay):
+    """Limits each direction of each connection to `bytes_per_second`."""
+
+    def __init__(self, bytes_per_second):
+        self.rate = bytes_per_second
+        super().__init__()
+        # A large receive buffer would be a long queue in the network, which no message can overtake.
+        self.listener.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, CHUNK_BYTES)
+
+    async def copy(self, source, sink):
+        idle_at = 0.0
+        while data := await receive(source):
+            # A few milliseconds of credit make up for late wake-ups.
+            idle_at = max(idle_at, time.monotonic() - 0.02) + len(data) / self.rate
+            await asyncio.sleep(idle_at - time.monotonic())
+            await send(sink, data)
 
 
 def add_options(parser):

@@ -5,10 +5,17 @@ The operations are `incr`, `get`, `ls`, and `watch`, which returns the key of th
 
 import os
 import subprocess
+import threading
 
 import kvstore
 from harness.processes import end, inherited, spawn
 from harness.program import executable
+
+
+def background(work, *arguments):
+    thread = threading.Thread(target=work, args=arguments, daemon=True)
+    thread.start()
+    return thread
 
 
 class Python:

@@ -51,7 +51,7 @@ class Trial(contextlib.ExitStack):
             "HUNG_NAMES": self.hung_names,
             "PYTHONPATH": f"{ROOT}/Sources/Clients/Python",
         }
-        self._url, self._processes = f"https://{scenario.host}:{self.front.port}", []
+        self._url, self._processes = f"https://{scenario.host}:{self.front.address[1]}", []
         self._environment = inherited() | {variable: str(path) for variable, path in paths.items()}
         if client != "cli":
             self._process = self._spawn(command(client, scenario.timeout, self._url), stdout=subprocess.PIPE)

@@ -9,13 +9,13 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import quote
 
-from drivers import CLI, DRIVERS
+from drivers import CLI, DRIVERS, background
 from harness.cluster import Cluster
 from harness.http import request
 from harness.ports import host_port
 from harness.program import executable
+from harness.relay import FaultyRelay
 from harness.waiting import eventually
-from relay import Relay, background
 
 NODES = ("worker1", "worker2", "worker3")
 PUBLIC = tuple(f"{name}.public" for name in NODES)
@@ -29,7 +29,7 @@ TIMEOUT = float(os.environ.get("FAILOVER_TIMEOUT", "5"))
 class Scenario:
     given: tuple
     faults: dict
-    """By address: a fault of `Relay`, or `foreign` for another cluster. worker1 is the leader of the keys."""
+    """By address: a fault of `FaultyRelay`, or `foreign` for another cluster. worker1 is the leader of the keys."""
     outcome: str = "ok"
     is_warm: bool = False
     """Whether the clients have used the cluster before the fault."""
@@ -77,7 +77,9 @@ class ScenarioTests(unittest.TestCase):
     def setUpClass(cls):
         folder = cls.enterClassContext(tempfile.TemporaryDirectory(prefix="kv-failover-"))
         # Servers use the `inner` and `peer` addresses. Clients find the plain ones in the map instead of `inner`.
-        cls.relays = {name: Relay() for name in (*EVERY, *PUBLIC, *(f"{node}.inner" for node in NODES), "worker1.peer")}
+        cls.relays = {
+            name: FaultyRelay() for name in (*EVERY, *PUBLIC, *(f"{node}.inner" for node in NODES), "worker1.peer")
+        }
         cls.addresses = at = {name: host_port(relay.address) for name, relay in cls.relays.items()}
         cls.relays["controller"].replacements = {at[f"{node}.inner"].encode(): at[node].encode() for node in NODES}
         extra = {
@@ -88,8 +90,7 @@ class ScenarioTests(unittest.TestCase):
         cls.cluster = Cluster(kv, folder + "/own", settings=settings, extra=lambda name: extra.get(name, {}))
         for name, relay in cls.relays.items():
             relay.target = (cls.cluster.peers if name.endswith(".peer") else cls.cluster.http)[name.split(".")[0]]
-            relay.set(None)
-            cls.addClassCleanup(relay.set, "refuse")
+            cls.addClassCleanup(relay.close)
         cls.enterClassContext(cls.cluster)
         cls.foreign = cls.enterClassContext(Cluster(kv, folder + "/foreign", 1, settings=settings))
         cls.tag = next(tag for tag in itertools.count() if cls.cluster.ask(f"/map?key={tag}")["primary"] == "worker1")

@@ -9,13 +9,13 @@ import threading
 import unittest
 from contextlib import closing
 
-from drivers import DRIVERS, Swift
+from drivers import DRIVERS, Swift, background
 from harness import http
 from harness.cluster import Cluster
 from harness.ports import host_port
 from harness.program import executable
+from harness.relay import FaultyRelay
 from harness.waiting import eventually
-from relay import Relay, background
 
 ROUNDS = int(os.environ.get("FAILOVER_ROUNDS", "1"))
 
@@ -71,20 +71,19 @@ class RestartTests(unittest.TestCase):
         self.check_late_write(self.start(1, uses_tls=True), "worker1")
 
     def test_watch_survives_interrupted_tls_handshakes(self):
-        cluster, relay = self.start(1, uses_tls=True), Relay()
-        relay.target = cluster.http["worker1"]
-        self.addCleanup(relay.set, "refuse")
+        cluster = self.start(1, uses_tls=True)
+        relay = self.enterContext(closing(FaultyRelay(cluster.http["worker1"])))
         token = http.SECURITY.headers["Authorization"].split()[1]
         access = {"KV_CA": f"{cluster.folder}/security/ca.crt", "KV_TOKEN": token}
 
         def check(client):
             results = []
-            relay.set(None)
             relay.responses = 0
             background(lambda: results.append(client.run("watch", "k")))
             eventually(lambda: results or relay.responses >= 5, "the watch receives heartbeats")
             relay.set("close")
-            eventually(lambda: results or len(relay.sockets) >= 4, "the client reconnects twice")
+            relay.connections = 0
+            eventually(lambda: results or relay.connections >= 2, "the client reconnects twice")
             relay.set(None)
             eventually(lambda: cluster.ask("/kv/k", method="PUT", document={"value": ""}) and results, "a change")
             self.assertEqual(results, ["k"])

@@ -3,9 +3,9 @@
 import pathlib
 
 from case import KEYS, Case
-from Clients.relay import Relay
 from harness.http import get_json
 from harness.ports import host_port
+from harness.relay import FaultyRelay
 from harness.waiting import eventually, problem_of
 
 
@@ -13,11 +13,9 @@ class Addresses(Case):
     def start_behind_relays(self):
         """Nodes reach each other's control ports through relays. The test connects directly."""
         cluster = self.create()
-        self.relays = {name: Relay() for name in cluster.nodes}
-        for name, relay in self.relays.items():
-            relay.target = cluster.control[name]
-            relay.set(None)
-            self.addCleanup(relay.set, "refuse")
+        self.relays = {name: FaultyRelay(cluster.control[name]) for name in cluster.nodes}
+        for relay in self.relays.values():
+            self.addCleanup(relay.close)
 
         def advertise(content):
             for node in content["nodes"]:

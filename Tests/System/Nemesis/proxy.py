@@ -1,4 +1,4 @@
-"""A TCP proxy between peers that spoils their links: a process of its own, told what to do line by line.
+"""Relays between peers that spoil their links: a process of its own, told what to do line by line.
 
     python3 proxy.py '{"listen": "10.77.0.2", "targets": {"worker1": ["10.77.0.11", 9001, 9101]}, "sources": {...}}'
 
@@ -7,13 +7,19 @@ delay (seconds at most; each connection draws its own share, so that connections
 until it is mended), reset (the next bytes are cut in their middle and the connection is reset), none."""
 
 import asyncio
+import contextlib
 import json
+import os
 import random
 import socket
 import struct
 import sys
+import time
 
-CHUNK = 65_536
+sys.path.append(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+
+from harness.relay import Relay, call, cancel, race, receive, send
+
 WAITING_CHUNKS = 64
 
 
@@ -37,89 +43,62 @@ class Directions:
             await self.changed.wait_for(lambda: not self.get(direction, "hole"))
 
 
-class Pump:
-    """One direction of one connection. Bytes leave in order, each chunk when its delay is over."""
+class Links(Relay):
+    """The links to one node. `sources` has the names of its peers by address."""
 
-    def __init__(self, directions, direction, reader, writer, reset):
-        self.directions, self.direction, self.reset = directions, direction, reset
-        self.reader, self.writer = reader, writer
-        self.share = random.random()
-        self.queue = asyncio.Queue(WAITING_CHUNKS)
+    def __init__(self, directions, sources, name, target, address):
+        self.directions, self.sources, self.name = directions, sources, name
+        super().__init__(target, address)
 
-    async def take(self):
-        clock = asyncio.get_running_loop()
-        while data := await self.reader.read(CHUNK):
-            delay = self.directions.get(self.direction, "delay") * self.share
-            await self.queue.put((clock.time() + delay, data))
-        await self.queue.put((0, b""))
+    def direction_from(self, client):
+        return self.sources.get(client.getpeername()[0], "?"), self.name
 
-    async def give(self):
-        clock = asyncio.get_running_loop()
-        while True:
-            due, data = await self.queue.get()
-            if due > clock.time():
-                await asyncio.sleep(due - clock.time())
-            await self.directions.passable(self.direction)
-            if not data:
-                return
-            if self.directions.get(self.direction, "reset"):
-                await self.directions.set(self.direction, "reset", 0)
-                self.writer.write(data[: random.randrange(len(data))])
-                await self.writer.drain()
-                self.reset()
-                return
-            self.writer.write(data)
-            await self.writer.drain()
+    async def serve(self, client):
+        await self.directions.passable(self.direction_from(client))
+        await super().serve(client)
 
+    async def forward(self, client, server):
+        direction = self.direction_from(client)
+        await race(self.spoil(direction, client, server), self.spoil(direction[::-1], server, client))
 
-async def serve(directions, names, target, address, reader, writer):
-    """One connection, from whoever it is to `target`."""
-    source = names.get(writer.get_extra_info("peername")[0], "?")
-    try:
-        await directions.passable((source, target))
-        far_reader, far_writer = await asyncio.open_connection(*address)
-    except OSError:
-        writer.transport.abort()
-        return
+    async def spoil(self, direction, source, sink):
+        """Bytes leave in order, each chunk when its delay is over."""
+        share, queue = random.random(), asyncio.Queue(WAITING_CHUNKS)
 
-    def reset():
-        for transport in (writer.transport, far_writer.transport):
-            transport.get_extra_info("socket").setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
-            transport.abort()
+        async def take():
+            # Even the end of a connection must not pass a hole.
+            with contextlib.suppress(OSError):
+                while data := await receive(source):
+                    await queue.put((time.monotonic() + self.directions.get(direction, "delay") * share, data))
+            await queue.put((0, b""))
 
-    pumps = [
-        Pump(directions, (source, target), reader, far_writer, reset),
-        Pump(directions, (target, source), far_reader, writer, reset),
-    ]
-    tasks = [asyncio.create_task(work()) for pump in pumps for work in (pump.take, pump.give)]
-    try:
-        await asyncio.wait([tasks[1], tasks[3]], return_when=asyncio.FIRST_COMPLETED)
-    finally:
-        for task in tasks:
-            task.cancel()
-        await asyncio.gather(*tasks, return_exceptions=True)
-        for stream in (writer, far_writer):
-            stream.close()
+        taking = asyncio.create_task(take())
+        try:
+            while True:
+                due, data = await queue.get()
+                await asyncio.sleep(due - time.monotonic())
+                await self.directions.passable(direction)
+                if not data:
+                    return
+                if self.directions.get(direction, "reset"):
+                    await self.directions.set(direction, "reset", 0)
+                    await send(sink, data[: random.randrange(len(data))])
+                    for end in (source, sink):
+                        end.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+                    return
+                await send(sink, data)
+        finally:
+            await cancel(taking)
 
 
-async def main():
-    settings = json.loads(sys.argv[1])
-    directions, names = Directions(), {address: name for name, address in settings["sources"].items()}
-    for target, (host, port, listen) in settings["targets"].items():
-        await asyncio.start_server(
-            lambda reader, writer, target=target, address=(host, port): serve(
-                directions, names, target, address, reader, writer
-            ),
-            settings["listen"],
-            listen,
-        )
+def main():
+    settings, directions = json.loads(sys.argv[1]), Directions()
+    for name, (host, port, listen) in settings["targets"].items():
+        Links(directions, settings["sources"], name, (host, port), (settings["listen"], listen))
     print("ready", flush=True)
-    commands = asyncio.StreamReader()
-    await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(commands), sys.stdin)
-    while line := await commands.readline():
-        command = json.loads(line)
-        await directions.set((command["from"], command["to"]), command["fault"], command["value"])
+    for command in map(json.loads, sys.stdin):
+        call(directions.set((command["from"], command["to"]), command["fault"], command["value"]))
 
 
 if __name__ == "__main__":
-    asyncio.run(main())
+    main()
