@@ -1,5 +1,6 @@
 """A controller and five nodes as processes, each with a data folder of its own, and what can be asked of them."""
 
+import itertools
 import json
 import os
 import shutil
@@ -7,12 +8,12 @@ import subprocess
 import sys
 import urllib.parse
 
+import harness.cluster
 import network
 from harness import configuration, processes
 from harness.configuration import CONTROLLER, FAST_DETECTION
 from harness.http import SECURITY, get_json, has_status
-from harness.ports import free_port, host_port
-from harness.processes import Server
+from harness.ports import LOOPBACK, free_port, host_port
 from harness.waiting import await_none, problem_of
 from tools import Control
 
@@ -21,7 +22,7 @@ BACKENDS = {"file": ("file",), "sqlite": ("sqlite",), "lmdb": ("lmdb",), "mixed"
 NODES = configuration.node_names(5)
 
 
-class Cluster:
+class Cluster(harness.cluster.Cluster):
     """`tools` says what this machine offers: see tools.Tools."""
 
     separate = (CONTROLLER,)
@@ -29,35 +30,28 @@ class Cluster:
     small_disk_bytes = 40 << 20
 
     def __init__(self, executable, folder, backend, net, tools, uses_proxy, small_disks, is_encrypted=False):
-        self.executable, self.folder, self.net, self.tools = executable, folder, net, tools
-        self.small_disks = small_disks
+        self.tools, self.small_disks, self.uses_proxy = tools, small_disks, uses_proxy
         self.is_private = isinstance(net, network.PrivateNetwork)
-        self.backends = dict(zip(NODES, BACKENDS[backend] * len(NODES), strict=False))
-        self.backends[CONTROLLER] = BACKENDS[backend][-1]
         self.cuts, self.control, self.proxy, self.away = {}, {}, None, {"worker5"}
         """`away`: nodes that nobody expects to be there."""
-        self.http = {name: (net.addresses[name], self.port(8000)) for name in (CONTROLLER, *NODES)}
-        self.peers = {name: (net.addresses[name], self.port(9000)) for name in NODES}
-        self.front = {
-            name: (network.PROXY if self.is_private else "127.0.0.1", self.port(9100 + number))
-            for number, name in enumerate(NODES)
-        }
-        self.uses_proxy, self.is_encrypted = uses_proxy, is_encrypted
-        self.prepare_folders()
-        self.servers = {name: self.server(name) for name in (CONTROLLER, *NODES)}
+        self.front = {name: (network.PROXY if self.is_private else LOOPBACK, free_port()) for name in NODES}
+        self.is_encrypted, self.security = is_encrypted, os.path.join(folder, "security")
+        backends = dict(zip(NODES, itertools.cycle(BACKENDS[backend]))) | {CONTROLLER: BACKENDS[backend][-1]}
+        # Times are short, so that much happens in a minute.
+        settings = FAST_DETECTION | {"name": "nemesis", "replace_after_ms": 2000, "bootstrap_wait_ms": 2000}
+        settings |= {"security_folder": self.security} if is_encrypted else {"allow_insecure_network": self.is_private}
+        super().__init__(executable, folder, len(NODES), backends, settings, self.server_settings, net)
+        if is_encrypted:
+            self.command("security", "init")
+            SECURITY.use(self.security)
+        for name, server in self.servers.items() if tools.shim else ():
+            self.control[name] = Control(os.path.join(self.folder, f"{name}.control"))
+            server.environment = {"LD_PRELOAD": tools.shim, "NEMESIS_CONTROL": self.control[name].path}
 
     # Setting up
 
-    def port(self, usual):
-        """In a private network, every server has its own address and can use the usual port."""
-        return usual if self.is_private else free_port()
-
     def data(self, name):
         return os.path.join(self.folder, "disks", name, "data")
-
-    @property
-    def security(self):
-        return os.path.join(self.folder, "security")
 
     def prepare_folders(self):
         for name in (CONTROLLER, *NODES):
@@ -65,26 +59,9 @@ class Cluster:
             os.makedirs(disk)
             if name in self.small_disks:
                 subprocess.run(["mount", "-t", "tmpfs", f"-osize={self.small_disk_bytes}", "none", disk], check=True)
-        config = self.write_configuration()
-        if self.is_encrypted:
-            processes.output([self.executable, "security", "init", "--config", config])
-            SECURITY.use(self.security)
-
-    def write_configuration(self):
-        config = os.path.join(self.folder, "cluster.json")
-        configuration.write(config, self.configuration())
-        return config
-
-    def configuration(self):
-        """Times are short, so that much happens in a minute; segments are small, so that they are recycled."""
-        settings = FAST_DETECTION | {"name": "nemesis", "replace_after_ms": 2000, "bootstrap_wait_ms": 2000}
-        if self.is_encrypted:
-            settings["security_folder"] = self.security
-        else:
-            settings["allow_insecure_network"] = self.is_private
-        return configuration.document(settings, self.http, self.peers, self.backends, self.data, self.server_settings)
 
     def server_settings(self, name):
+        """Segments are small, so that they are recycled."""
         settings = {"log": {"level": "info"}}
         if name == CONTROLLER:
             return settings
@@ -97,15 +74,6 @@ class Cluster:
         if self.uses_proxy:
             settings["peer_advertise"] = host_port(self.front[name])
         return settings
-
-    def server(self, name):
-        config = os.path.join(self.folder, "cluster.json")
-        command = configuration.server_command(self.executable, config, name)
-        environment = {}
-        if self.tools.shim:
-            self.control[name] = Control(os.path.join(self.folder, f"{name}.control"))
-            environment = {"LD_PRELOAD": self.tools.shim, "NEMESIS_CONTROL": self.control[name].path}
-        return Server(name, command, os.path.join(self.folder, f"{name}.log"), environment, self.net.namespace(name))
 
     def start(self):
         if self.uses_proxy:
@@ -183,7 +151,7 @@ class Cluster:
     def present(self):
         return [name for name in NODES if name not in self.away]
 
-    def ask(self, path, method="GET"):
+    def ask(self, path, *, method="GET"):
         """The controller's JSON. Raises OSError."""
         return get_json(self.http[CONTROLLER], path, method=method)
 

@@ -14,7 +14,7 @@ class Embedded(Cluster):
     separate = ()
 
     def prepare_folders(self):
-        self.consoles = {name: (self.net.addresses[name], self.port(7000)) for name in NODES}
+        self.consoles = {name: self.address(name, 8000) for name in NODES}
         super().prepare_folders()
 
     def configuration(self):
@@ -23,7 +23,7 @@ class Embedded(Cluster):
             node["control_listen"] = host_port(self.consoles[node["name"]])
         return content
 
-    def ask(self, path, method="GET"):
+    def ask(self, path, *, method="GET"):
         for name in self.present:
             if self.servers[name].runs and not self.servers[name].is_paused:
                 return get_json(self.consoles[name], path, timeout=8, method=method)

@@ -47,7 +47,7 @@ class Compact(Rewrite):
     def inject(self):
         (victim,) = self.pick()
         try:
-            self.cluster.ask(f"/nodes/{victim}/compact", "POST")
+            self.cluster.ask(f"/nodes/{victim}/compact", method="POST")
         except OSError as error:
             raise Impossible(str(error)) from error
         return victim + self.interrupt(victim)

@@ -36,7 +36,7 @@ class Drain(Fault):
         """ "" when the controller took it, a remark when nobody knows. Raises Impossible when it refused."""
         self.is_sure = True
         try:
-            self.cluster.ask(path, method)
+            self.cluster.ask(path, method=method)
         except OSError as error:
             if isinstance(error, Rejected | NotSent) and not has_status(error, 504):
                 raise Impossible(str(error)) from None
@@ -61,7 +61,7 @@ class Drain(Fault):
     def stay(self):
         """The node may keep what it has, whatever it was told. Raises Impossible while nobody answers."""
         try:
-            self.cluster.ask(f"/nodes/{self.victim}/undrain", "POST")
+            self.cluster.ask(f"/nodes/{self.victim}/undrain", method="POST")
         except OSError as error:
             # 409: it is not draining. The request may never have arrived.
             if not has_status(error, 409):
@@ -95,7 +95,7 @@ class Leave(Drain):
             return f"was {node['state']}; told to stay"
         try:
             # A removed name needs consent to return. The invitation must outlast a clock that is a day ahead.
-            self.cluster.ask(f"/join?name={self.victim}&ttl={30 * 86_400}", "POST")
+            self.cluster.ask(f"/join?name={self.victim}&ttl={30 * 86_400}", method="POST")
         except OSError as error:
             # A controller without a record of the removal admits the configured name anyway.
             if "is taken" not in str(error):

@@ -129,7 +129,7 @@ class EmbeddedReleases(Releases, Embedded):
     """The controller runs inside the nodes, and each node has a Redis listener."""
 
     def prepare_folders(self) -> None:
-        self.redis = {name: (self.net.addresses[name], self.port(6379)) for name in self.present}
+        self.redis = {name: self.address(name, 6379) for name in self.present}
         super().prepare_folders()
 
     def server_settings(self, name: str) -> dict[str, Any]:

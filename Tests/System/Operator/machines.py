@@ -9,8 +9,9 @@ import shutil
 import subprocess
 import time
 
-from harness import configuration, processes
-from harness.configuration import CONTROLLER
+from harness import processes
+from harness.cluster import Cluster
+from harness.embedded import EmbeddedCluster
 from harness.http import SECURITY
 from harness.waiting import eventually
 from scenario import CUT, FAIL, LATE, NEVER, NOW, ROLLBACK, WIPE, Failure, Scenario
@@ -30,12 +31,30 @@ class LoopbackBlock:
         return None
 
 
+def configure(scenario: Scenario, executable: str, directory: str, network) -> Cluster:
+    """The cluster without the nodes that join later."""
+    settings = {
+        "name": "operated",
+        "partitions": PARTITIONS,
+        "replication": dict(zip(("replicas", "write_quorum", "read_quorum"), scenario.policy, strict=True)),
+        "heartbeat_ms": 300,
+        "fail_after_ms": 1800,
+        "replace_after_ms": 3000 if scenario.rereplicates else 3_600_000,
+        "bootstrap_wait_ms": 3000,
+        "allow_bootstrap": scenario.allows_bootstrap,
+    }
+    settings |= (
+        {"security_folder": f"{directory}/security"} if scenario.is_secured else {"allow_insecure_network": True}
+    )
+    kind = EmbeddedCluster if scenario.is_embedded else Cluster
+    return kind(executable, directory, len(scenario.configured), settings=settings, network=network, usual_ports=True)
+
+
 class Machine:
-    def __init__(self, name: str, host: str, namespace: str | None, directory: str):
-        self.name, self.host, self.namespace = name, host, namespace
-        self.directory = os.path.join(directory, "data", name)
-        self.server = processes.Server(name, [], os.path.join(directory, f"{name}.log"), namespace=namespace)
-        self.usual_command: list[str] = []
+    def __init__(self, name: str, cluster: Cluster):
+        self.name, self.host, self.directory = name, cluster.net.addresses[name], cluster.data(name)
+        self.server = cluster.servers.get(name) or cluster.server(name)
+        self.namespace, self.usual_command = self.server.namespace, self.server.command
         self.available, self.restarts = NOW, False
         self.is_cut, self.is_dropped, self.is_rolled_back = False, False, False
         self.failed_pid: int | None = None
@@ -80,11 +99,9 @@ class Machines:
     def __init__(self, scenario: Scenario, executable: str, directory: str, network, log):
         self.scenario, self.executable, self.directory = scenario, executable, directory
         self.network, self.log = network, log
-        self.all = {
-            name: Machine(name, network.addresses[name], network.namespace(name), directory)
-            for name in scenario.processes
-        }
-        self.configuration = os.path.join(directory, "cluster.json")
+        cluster = configure(scenario, executable, directory, network)
+        self.all = {name: Machine(name, cluster) for name in scenario.processes}
+        self.configuration = cluster.path
         self.snapshot = os.path.join(directory, "backup.kvsnap")
         self.environment: dict[str, str] = {}
         self._rules: set[tuple[str, str]] = set()
@@ -121,7 +138,6 @@ class Machines:
 
     def install(self) -> None:
         scenario = self.scenario
-        configuration.write(self.configuration, self._configuration())
         if scenario.is_secured:
             self.require("security init --config cluster.json")
             SECURITY.use(f"{self.directory}/security")
@@ -134,7 +150,6 @@ class Machines:
         joined = [name for name in scenario.nodes if name not in scenario.configured]
         for machine in self.all.values():
             if machine.name not in joined:
-                machine.usual_command = configuration.server_command(self.executable, self.configuration, machine.name)
                 machine.start()
         if not scenario.allows_bootstrap:
             # The manual's KV_URL lists all nodes, and the first to respond need not be the founder.
@@ -148,35 +163,6 @@ class Machines:
                 ports = {"": CLIENT_PORT, "PEER_": 9001} | ({"CONTROL_": CONTROL_PORT} if scenario.is_embedded else {})
                 machine.server.environment = {f"KV_NODE_{k}LISTEN": f"{machine.host}:{v}" for k, v in ports.items()}
             machine.start()
-
-    def _configuration(self) -> dict:
-        scenario = self.scenario
-
-        def process(name, port):
-            machine = self.all[name]
-            return {"listen": f"{machine.host}:{port}", "backend": {"type": "lmdb", "path": machine.directory}}
-
-        def node(name):
-            host = self.all[name].host
-            control = {"control_listen": f"{host}:{CONTROL_PORT}"} if scenario.is_embedded else {}
-            return {"name": name, "peer_listen": f"{host}:9001"} | process(name, CLIENT_PORT) | control
-
-        cluster = {
-            "name": "operated",
-            "partitions": PARTITIONS,
-            "replication": dict(zip(("replicas", "write_quorum", "read_quorum"), scenario.policy, strict=True)),
-            "heartbeat_ms": 300,
-            "fail_after_ms": 1800,
-            "replace_after_ms": 3000 if scenario.rereplicates else 3_600_000,
-            "bootstrap_wait_ms": 3000,
-            "allow_bootstrap": scenario.allows_bootstrap,
-        }
-        security = {"security_folder": f"{self.directory}/security"}
-        return {
-            "cluster": cluster | (security if scenario.is_secured else {"allow_insecure_network": True}),
-            "controller": {"embedded": True} if scenario.is_embedded else process(CONTROLLER, CONTROL_PORT),
-            "nodes": [node(name) for name in scenario.configured],
-        }
 
     def health(self, through: list[str]) -> dict | str:
         """What `kv status` shows, or its error."""

@@ -35,7 +35,8 @@ class Case(unittest.TestCase):
         self.directory = self.enterContext(tempfile.TemporaryDirectory(prefix="kv-recovery-"))
         self.addCleanup(SECURITY.__init__)
         self.addCleanup(end_all)
-        self.machines = Machines(scenario, executable(), self.directory, LoopbackBlock(scenario.processes), print)
+        network = LoopbackBlock(("controller", *scenario.nodes))
+        self.machines = Machines(scenario, executable(), self.directory, network, print)
         return self.machines
 
     def start(self, **changes):

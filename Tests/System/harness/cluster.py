@@ -1,11 +1,11 @@
-"""A controller and its nodes on the loopback interface."""
+"""A controller and its nodes. Every Python test and benchmark starts its clusters with this class or a subclass."""
 
 import os
 
 from . import configuration, processes
 from .configuration import CONTROLLER
 from .http import get_json
-from .ports import free_address, host_port
+from .ports import LOOPBACK, free_port, host_port
 from .waiting import await_ready
 
 
@@ -16,28 +16,50 @@ class Cluster:
     `cluster` section, and `extra(name)` into each server's section. As a context manager, the cluster starts, waits
     until it is healthy, and is killed on exit.
 
-    A `network`, such as those of Nemesis/network.py, gives each server its own address and namespace."""
+    A `network`, such as those of Nemesis/network.py, gives each server its own address and namespace. With
+    `usual_ports`, they listen on the ports of the manual instead of free ones."""
 
-    def __init__(self, executable, folder, nodes=3, backend="lmdb", settings=None, extra=lambda name: {}, network=None):
-        self.executable, self.folder, self._network = executable, os.path.abspath(folder), network
+    def __init__(
+        self,
+        executable,
+        folder,
+        nodes=3,
+        backend="lmdb",
+        settings=None,
+        extra=lambda name: {},
+        network=None,
+        usual_ports=False,
+    ):
+        self.executable, self.folder = executable, os.path.abspath(folder)
+        self.net, self._usual_ports = network, usual_ports
         self.nodes = configuration.node_names(nodes)
-        self.http = {name: self._address(name) for name in (CONTROLLER, *self.nodes)}
-        self.peers = {name: self._address(name) for name in self.nodes}
+        self.http = {
+            name: self.address(name, 8000 if name == CONTROLLER else 8001) for name in (CONTROLLER, *self.nodes)
+        }
+        self.peers = {name: self.address(name, 9001) for name in self.nodes}
         self.path = os.path.join(self.folder, "cluster.json")
-        backends = dict.fromkeys(self.http, backend) if isinstance(backend, str) else backend
-        settings = {"replication": configuration.majority(min(3, nodes))} | (settings or {})
-        content = configuration.document(settings, self.http, self.peers, backends, self.data, extra)
+        self.backends = dict.fromkeys(self.http, backend) if isinstance(backend, str) else backend
+        self._settings = {"replication": configuration.majority(min(3, nodes))} | (settings or {})
+        self._extra = extra
+        self.prepare_folders()
+        self.write_configuration()
+        self.servers = {name: self.server(name) for name in self.http}
+
+    def address(self, name, usual_port):
+        return self.net.addresses[name] if self.net else LOOPBACK, usual_port if self._usual_ports else free_port()
+
+    def prepare_folders(self):
         os.makedirs(self.folder, exist_ok=True)
-        configuration.write(self.path, content)
-        self.servers = {name: self._server(name) for name in self.http}
 
-    def _address(self, name):
-        host, port = free_address()
-        return self._network.addresses[name] if self._network else host, port
+    def configuration(self):
+        return configuration.document(self._settings, self.http, self.peers, self.backends, self.data, self._extra)
 
-    def _server(self, name):
+    def write_configuration(self):
+        configuration.write(self.path, self.configuration())
+
+    def server(self, name):
         command = configuration.server_command(self.executable, self.path, name)
-        namespace = self._network.namespace(name) if self._network else None
+        namespace = self.net.namespace(name) if self.net else None
         return processes.Server(name, command, os.path.join(self.folder, f"{name}.log"), namespace=namespace)
 
     def __enter__(self):
@@ -79,7 +101,7 @@ class Cluster:
     def use(self, executable):
         """Changes the binary of a stopped cluster."""
         self.executable = executable
-        self.servers = {name: self._server(name) for name in self.http}
+        self.servers = {name: self.server(name) for name in self.http}
 
     def kill(self):
         for server in self.servers.values():

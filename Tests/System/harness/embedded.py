@@ -18,16 +18,16 @@ class EmbeddedCluster(Cluster):
 
     With `separate`, the cluster begins with a controller process that is ready to be retired."""
 
-    def __init__(self, executable, folder, nodes=3, backend="lmdb", settings=None, separate=False, network=None):
-        self._network = network
-        self.control = {name: self._address(name) for name in configuration.node_names(nodes)}
-        self.environment = {}
-        super().__init__(executable, folder, nodes, backend, settings, self._control_port, network)
+    def __init__(self, executable, folder, nodes=3, backend="lmdb", settings=None, separate=False, **options):
+        self.control, self.environment = {}, {}
+        super().__init__(executable, folder, nodes, backend, settings, self._control_port, **options)
         if not separate:
             self.embed()
 
     def _control_port(self, name):
-        return {} if name == CONTROLLER else {"control_listen": host_port(self.control[name])}
+        if name == CONTROLLER:
+            return {}
+        return {"control_listen": host_port(self.control.setdefault(name, self.address(name, 8000)))}
 
     def embed(self):
         """Stops the separate controller and removes it from the configuration."""
