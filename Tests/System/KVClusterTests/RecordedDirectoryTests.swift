@@ -35,7 +35,7 @@ import Testing
     }
 
     @Test(arguments: Recording.all, ["stopped", "killed"])
-    func `data directories of a release are readable and writable, and keep their level`(
+    func `data directories of a release are migrated, readable and writable`(
         recording: Recording, ending: String
     )
         async throws
@@ -50,10 +50,9 @@ import Testing
                     + [recording.path(ending + ".tar.gz"), "-C", cluster.directory],
                 log: "\(cluster.directory)/tar")
             try #require(unpacked.status == 0, "\(unpacked.errors)")
-            let before = try formats(cluster)
             // The controller's state records its own level.
             let format = "kv-data-folder \(recording.level == 5 ? 1 : recording.level)"[...]
-            #expect(before == ["kv-data-folder 1", format, format, format])
+            #expect(try formats(cluster) == ["kv-data-folder 1", format, format, format])
 
             try await cluster.start()
             var values = try expected(recording, ending)
@@ -68,10 +67,10 @@ import Testing
                 values["key-\(index)"] = "newer \(index)"
             }
             for name in Self.servers.reversed() { #expect(await cluster.stop(name) == 0) }
-            #expect(try formats(cluster) == before)
             try await cluster.start()
             try await check(values, at: cluster.servers())
-            #expect(try formats(cluster) == before)
+            let migrated = "kv-data-folder \(max(recording.level, Recording.oldestWireLevel))"[...]
+            #expect(try formats(cluster) == ["kv-data-folder 1", migrated, migrated, migrated])
         }
     }
 

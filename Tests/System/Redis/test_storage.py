@@ -209,15 +209,11 @@ class FullDiskTests(Case):
 
 
 class UpgradeTests(Case):
-    def test_a_cluster_of_the_last_release_must_finish_its_upgrade(self):
+    def test_a_cluster_from_before_the_listener_serves_redis(self):
         backends = {"controller": "sqlite", "worker1": "file", "worker2": "sqlite", "worker3": "lmdb"}
         cluster = new_cluster(3, {"partitions": 16}, backend=backends)
         recording = os.path.join(ROOT, "Tests", "Releases", "level-7", "stopped.tar.gz")
         options = ("--xattrs", "--xattrs-include=user.*", "--no-same-owner")
         self.output("tar", *options, "-xzf", recording, "-C", cluster.folder)
         redis = self.connect(self.watch(self.enterContext(cluster)).redis())
-        for command in (["SET", "k", 1], ["GET", "k"]):
-            self.assertIn("kv upgrade finish", redis.call(*command).text)
-        self.assertEqual(count_records(cluster, ""), 0)
-        self.output(cluster.executable, "upgrade", "finish", "--url", cluster.url())
         eventually(lambda: redis.call("SET", "k", 1) == "OK", "the listener accepts writes")
