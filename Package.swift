@@ -54,7 +54,7 @@ let backends: [Target] = [
 let network: [Target] = [
     module(
         "KVSecurity", in: "Network/Security",
-        ["KVProtocols", "KVSystem", "KVEssentials", .logging, .nioCore, .nioEmbedded, .nioSSL, .system]),
+        ["KVProtocols", "KVSystem", "KVEssentials", .logging, .nioCore, .nioEmbedded, .nioSSL, .subprocess, .system]),
     module("KVLimits", in: "Network/Limits", ["KVSecurity", "KVSystem"]),
     module(
         "KVHTTP", in: "Network/HTTP",
@@ -170,7 +170,7 @@ let commandLine: [Target] = [
             "KVConfiguration", "KVSnapshot", "KVBackends", "KVConformance", "KVSecurity", "KVHTTP", "KVStorage",
             "KVReplication", "KVTransport", "KVClient", "KVServer", "KVLoad", "KVBackendBench", "KVBackendBaselines",
             "CCrashReport", .ifRedis("KVRedisCommands"), .argumentParser, .asyncHTTPClient, .lifecycle, .logging,
-            .nioCore, .nioHTTP1, .nioPosix, .nioSSL, .system, .unixSignals,
+            .nioCore, .nioHTTP1, .nioPosix, .nioSSL, .subprocess, .system, .unixSignals,
         ], path: "Sources/kv", exclude: ["CArguments", "CCommit", "CCrashReport", "CWatchdog"],
         swiftSettings: Settings.strict),
     .target(name: "CArguments", path: "Sources/kv/CArguments"),
@@ -332,6 +332,7 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.0"),
         .package(url: "https://github.com/apple/swift-collections.git", from: "1.6.0"),
         .package(url: "https://github.com/apple/swift-system.git", from: "1.8.1"),
+        .package(url: "https://github.com/swiftlang/swift-subprocess", from: "1.0.2", traits: []),
     ],
     targets: layers.flatMap { $0 },
     swiftLanguageModes: [.v6]
@@ -439,6 +440,7 @@ extension Target.Dependency {
     static let logging: Self = .product(name: "Logging", package: "swift-log")
     static let argumentParser: Self = .product(name: "ArgumentParser", package: "swift-argument-parser")
     static let deque: Self = .product(name: "DequeModule", package: "swift-collections")
+    static let subprocess: Self = .product(name: "Subprocess", package: "swift-subprocess")
     static let system: Self = .product(name: "SystemPackage", package: "swift-system")
 
     static func ifSQLite(_ name: String) -> Self { .target(name: name, condition: .when(traits: ["SQLite"])) }

@@ -1,5 +1,6 @@
 import ArgumentParser
 import CCrashReport
+import Glibc
 import KVBackends
 import KVConformance
 import KVServer
@@ -58,6 +59,8 @@ struct KV: AsyncParsableCommand {
     static func main() async {
         HeapTuning.reexecuteIfUntuned(RawArguments.all.dropFirst().drop { $0 == ParentWatch.flag })
         ContainerInitProcess.exitOnSignals()
+        // A supervisor that ignores SIGCHLD passes that on, and the kernel would then discard the status of children.
+        signal(SIGCHLD, SIG_DFL)
         // `kv backend verify` runs this binary as a child process, so that it can observe and kill the backend under
         // test.
         ConformanceWorker.runIfAsked(RawArguments.all, BackendRegistry.standard)

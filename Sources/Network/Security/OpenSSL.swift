@@ -2,7 +2,8 @@ internal import FoundationEssentials
 import Glibc
 import KVEssentials
 import KVProtocols
-import KVSystem
+import Subprocess
+import SystemPackage
 
 /// Issues certificates by running the `openssl` command. File names are relative to `directory`.
 struct OpenSSL {
@@ -22,7 +23,7 @@ struct OpenSSL {
 
     /// Writes `STEM.key` and `STEM.crt`. Existing files change only after the new pair has been issued and checked.
     /// - Parameter isSelfSigned: if `false`, the first CA in `ca.crt` signs the certificate, with `ca.key`.
-    func issue(_ spec: CertificateSpec, as stem: String, isSelfSigned: Bool) throws(SecurityError) {
+    func issue(_ spec: CertificateSpec, as stem: String, isSelfSigned: Bool) async throws(SecurityError) {
         let scratch = ".openssl-\(UInt64.random(in: .min ... .max))"
         let files = SecurityDirectory(path: "\(directory)/\(scratch)")
         try files.create()
@@ -32,14 +33,14 @@ struct OpenSSL {
         try files.write(Self.configuration(for: spec, in: scratch), to: "config")
         let (common, request) = (["-config", "\(scratch)/config"], "\(scratch)/request")
         let (key, certificate) = ("\(scratch)/new.key", "\(scratch)/new.crt")
-        try runChecked(["req", "-new"] + common + Self.newKeyArguments + ["-keyout", key, "-out", request])
+        try await runChecked(["req", "-new"] + common + Self.newKeyArguments + ["-keyout", key, "-out", request])
         if !isSelfSigned { try SecurityDirectory(path: directory).requireUsableCAKey() }
         let signer = isSelfSigned ? ["-selfsign", "-keyfile", key] : ["-cert", "ca.crt", "-keyfile", "ca.key"]
         // Sign with `openssl ca`, because before OpenSSL 3.4 no other subcommand can set the start date.
         let dates = [
             "-startdate", Self.date(spec.validity.lowerBound), "-enddate", Self.date(spec.validity.upperBound),
         ]
-        try runChecked(
+        try await runChecked(
             ["ca", "-batch", "-notext"] + common + signer + dates + ["-in", request, "-out", certificate])
         if isSelfSigned {
             // A CA certificate cannot serve TLS, and signing it has already proven its key.
@@ -84,29 +85,30 @@ struct OpenSSL {
     }
 
     /// Runs `openssl`, and throws if it fails.
-    func runChecked(_ arguments: [String]) throws(SecurityError) {
-        let (status, output) = try run(arguments)
-        switch status {
-        case 0: return
-        case 127:
-            throw SecurityError(
-                path: directory,
-                "cannot create certificates because openssl was not found; install it (apt-get install openssl)")
-        default: throw SecurityError(path: directory, "openssl \(arguments[0]) failed:\n\(output)")
+    func runChecked(_ arguments: [String]) async throws(SecurityError) {
+        let (status, output) = try await run(arguments)
+        guard status.isSuccess else {
+            throw SecurityError(path: directory, "openssl \(arguments[0]) failed:\n\(output)")
         }
     }
 
-    func succeeds(_ arguments: [String]) throws(SecurityError) -> Bool { try run(arguments).status == 0 }
+    func succeeds(_ arguments: [String]) async throws(SecurityError) -> Bool {
+        try await run(arguments).status.isSuccess
+    }
 
     /// - Returns: the exit status and the standard error.
-    private func run(_ arguments: [String]) throws(SecurityError) -> (status: Int32, output: String) {
-        // The shell exits with 127 if it finds no openssl.
-        let script = ["-c", #"cd "$0" && exec openssl "$@" >/dev/null"#, URL(fileURLWithPath: directory).path]
+    private func run(_ arguments: [String]) async throws(SecurityError) -> (status: TerminationStatus, output: String) {
         do {
-            let environment = ProcessInfo.processInfo.environment
-            return try SpawnedProcess("/bin/sh", script + arguments, environment: environment).finish()
+            let result = try await Subprocess.run(
+                .name("openssl"), arguments: Arguments(arguments), workingDirectory: FilePath(directory),
+                output: .discarded, error: .bytes(limit: 1 << 20))
+            return (result.terminationStatus, String(decoding: result.standardError, as: UTF8.self))
+        } catch let error as SubprocessError where error.code == .executableNotFound {
+            throw SecurityError(
+                path: directory,
+                "cannot create certificates because openssl was not found; install it (apt-get install openssl)")
         } catch {
-            throw SecurityError(path: directory, "cannot run openssl in this directory: \(error.message)")
+            throw SecurityError(path: directory, "cannot run openssl in this directory: \(error)")
         }
     }
 }

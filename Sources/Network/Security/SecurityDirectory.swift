@@ -71,14 +71,14 @@ public struct SecurityDirectory: Sendable {
 
     /// Creates the cluster's CA, unless it exists.
     /// - Throws: if only its key exists, which is never replaced here.
-    public func makeAuthority(cluster: String) throws(SecurityError) {
+    public func makeAuthority(cluster: String) async throws(SecurityError) {
         guard !has("ca.crt") else { return }
         guard !has("ca.key") else {
             throw SecurityError(
                 path: "\(path)/ca.crt",
                 "is missing; copy it back from a node or a client. To create another CA instead, move ca.key away")
         }
-        try makeAuthority(cluster: cluster, file: "ca")
+        try await makeAuthority(cluster: cluster, file: "ca")
     }
 
     /// When the CA that signs new certificates expires. That CA is the first in `ca.crt`.
@@ -87,20 +87,20 @@ public struct SecurityDirectory: Sendable {
     }
 
     /// Creates a new signing CA, and keeps the previous CAs in `ca.crt`. If the call is interrupted, repeat it.
-    package func addSigningCA(cluster: String) throws(SecurityError) {
+    package func addSigningCA(cluster: String) async throws(SecurityError) {
         let old = try read("ca.crt")
         defer { ["ca.new.crt", "ca.new.key"].forEach(remove) }
-        try makeAuthority(cluster: cluster, file: "ca.new")
+        try await makeAuthority(cluster: cluster, file: "ca.new")
         try write(read("ca.new.key"), to: "ca.key")
         try write(read("ca.new.crt") + old, to: "ca.crt")
     }
 
     /// Keeps only the first CA in `ca.crt`, which is the one that signs new certificates.
     /// - Throws: if any of the named processes has a certificate that this CA did not sign.
-    package func removeOldCAs(processNames: [String]) throws(SecurityError) {
+    package func removeOldCAs(processNames: [String]) async throws(SecurityError) {
         defer { remove("ca.new.crt") }
-        try openssl.runChecked(["x509", "-in", "ca.crt", "-out", "ca.new.crt"])
-        for name in processNames where try !openssl.succeeds(["verify", "-CAfile", "ca.new.crt", "\(name).crt"]) {
+        try await openssl.runChecked(["x509", "-in", "ca.crt", "-out", "ca.new.crt"])
+        for name in processNames where try await !openssl.succeeds(["verify", "-CAfile", "ca.new.crt", "\(name).crt"]) {
             throw SecurityError(
                 path: "\(path)/\(name).crt",
                 "is not a valid certificate of the new CA; run `kv security init --renew` and copy the new files first")
@@ -110,7 +110,7 @@ public struct SecurityDirectory: Sendable {
 
     /// Creates a CA in the files `FILE.crt` and `FILE.key`. Its subject is unique, because TLS libraries look up the
     /// CAs of a bundle by subject.
-    private func makeAuthority(cluster: String, file: String) throws(SecurityError) {
+    private func makeAuthority(cluster: String, file: String) async throws(SecurityError) {
         let spec = OpenSSL.CertificateSpec(
             // X.509 limits a common name to 64 characters.
             subject: ["CN = " + "kv cluster \(cluster)".prefix(64), "OU = \(UInt32.random(in: .min ... .max))"],
@@ -118,7 +118,7 @@ public struct SecurityDirectory: Sendable {
                 "basicConstraints = critical, CA:TRUE, pathlen:0", "keyUsage = critical, keyCertSign, cRLSign",
             ],
             validity: validity(days: Self.caLifetimeDays))
-        try openssl.issue(spec, as: file, isSelfSigned: true)
+        try await openssl.issue(spec, as: file, isSelfSigned: true)
         try SecretFile.restrictToOwner("\(path)/\(file).key")
     }
 
@@ -126,9 +126,9 @@ public struct SecurityDirectory: Sendable {
     /// `renewalWindow`.
     /// - Parameter renewing: whether to replace a certificate that is not yet due for renewal.
     /// - Returns: whether a certificate was created.
-    public func makeCertificate(_ member: Member, renewing: Bool = false) throws(SecurityError) -> Bool {
+    public func makeCertificate(_ member: Member, renewing: Bool = false) async throws(SecurityError) -> Bool {
         let (certificate, key) = ("\(member.name).crt", "\(member.name).key")
-        if !renewing, has(certificate), has(key), try isValidBeyondRenewalWindow(certificate) {
+        if !renewing, has(certificate), has(key), try await isValidBeyondRenewalWindow(certificate) {
             // The key may belong to the user of its process, in which case it cannot be checked.
             guard access("\(path)/\(key)", R_OK) == 0, try !keyFitsCertificate(of: member.name) else { return false }
         }
@@ -145,7 +145,7 @@ public struct SecurityDirectory: Sendable {
                 "subjectAltName = URI:"
                     + ([ClusterCertificates.identityURI(member.name)] + names).joined(separator: ", "),
             ], validity: validity(days: Self.certificateLifetimeDays, replacing: certificate))
-        try openssl.issue(spec, as: member.name, isSelfSigned: false)
+        try await openssl.issue(spec, as: member.name, isSelfSigned: false)
         return true
     }
 
@@ -199,8 +199,8 @@ public struct SecurityDirectory: Sendable {
     }
 
     /// Issues the certificate of an invited node. Its hosts are kept in `NAME.hosts` for renewals.
-    package func issueCertificateForInvitedNode(_ member: Member) throws(SecurityError) {
-        _ = try makeCertificate(member, renewing: true)
+    package func issueCertificateForInvitedNode(_ member: Member) async throws(SecurityError) {
+        _ = try await makeCertificate(member, renewing: true)
         try write(member.hosts.map { $0 + "\n" }.joined(), to: "\(member.name).hosts")
     }
 
@@ -211,9 +211,9 @@ public struct SecurityDirectory: Sendable {
         }
     }
 
-    private func isValidBeyondRenewalWindow(_ certificate: String) throws(SecurityError) -> Bool {
+    private func isValidBeyondRenewalWindow(_ certificate: String) async throws(SecurityError) -> Bool {
         let seconds = Int(SecurityDirectory.renewalWindow)
-        return try openssl.succeeds(["x509", "-checkend", "\(seconds)", "-noout", "-in", certificate])
+        return try await openssl.succeeds(["x509", "-checkend", "\(seconds)", "-noout", "-in", certificate])
     }
 
     private static func isIPAddress(_ host: String) -> Bool {

@@ -63,7 +63,7 @@ struct Invite: AsyncParsableCommand {
         let output = try FileReplacement(path, suffix: FileReplacement.userPathSuffix)
         do {
             if template.isSecured {
-                invitation.credentials = try issueCredentials(cluster, sharedHosts: template.hosts)
+                invitation.credentials = try await issueCredentials(cluster, sharedHosts: template.hosts)
             }
             let response = try await client.request(.post, "\(joinPath)&ttl=\(ttl.wholeSeconds(for: "--ttl"))")
             invitation.cluster = try client.decode(JoinDocument.self, from: response)
@@ -82,7 +82,7 @@ struct Invite: AsyncParsableCommand {
 
     /// Issues the new node's certificate and private key. The certificate names `--address`, the loopback addresses and
     /// `sharedHosts`, which come from the cluster's configuration template.
-    private func issueCredentials(_ cluster: ClusterConfiguration?, sharedHosts: [String]) throws
+    private func issueCredentials(_ cluster: ClusterConfiguration?, sharedHosts: [String]) async throws
         -> InvitationFile.Credentials
     {
         guard let address else {
@@ -101,7 +101,7 @@ struct Invite: AsyncParsableCommand {
                 """)
         }
         try directory.checkCAExpiry()
-        try directory.issueCertificateForInvitedNode(
+        try await directory.issueCertificateForInvitedNode(
             .init(name: name, hosts: [address.lowercased(), "localhost", "127.0.0.1", "::1"] + sharedHosts))
         return try .init(
             ca: directory.read("ca.crt"), certificate: directory.read("\(name).crt"), key: directory.read("\(name).key")

@@ -27,14 +27,14 @@ extension Security {
         func run() async throws {
             let (cluster, directory) = try place.load()
             guard finish else {
-                try directory.addSigningCA(cluster: cluster.name)
+                try await directory.addSigningCA(cluster: cluster.name)
                 return Output.note(
                     """
                     added a new CA to \(directory.path)/ca.crt. Copy this file to every machine and every client, and \
                     only then run `kv security init --renew`
                     """)
             }
-            try directory.removeOldCAs(processNames: try directory.processes(of: cluster).map(\.name))
+            try await directory.removeOldCAs(processNames: try directory.processes(of: cluster).map(\.name))
             Output.note(
                 "\(directory.path)/ca.crt contains only the new CA. Copy this file to every machine and every client")
         }

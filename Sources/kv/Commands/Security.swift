@@ -57,11 +57,11 @@ struct Security: AsyncParsableCommand {
             let (cluster, directory) = try place.load()
             try UnexpandedPath.check(cluster.securityDirectory ?? directory.path)
             try directory.create()
-            try directory.makeAuthority(cluster: cluster.name)
+            try await directory.makeAuthority(cluster: cluster.name)
             try directory.checkCAExpiry()
             for process in try directory.processes(of: cluster) {
                 let file = "\(directory.path)/\(process.name).crt"
-                if try directory.makeCertificate(process, renewing: renew) {
+                if try await directory.makeCertificate(process, renewing: renew) {
                     Output.note("created \(file)")
                     guard directory.has("\(process.name).hosts"), cluster.node(named: process.name) == nil else {
                         continue

@@ -29,7 +29,7 @@ struct ClusterRounds {
 
     private func prepare(_ cluster: CompareCluster) async throws {
         progress.note("      loading the \(cluster.name) cluster")
-        try cluster.start()
+        cluster.start()
         try await cluster.takeTurn {
             try await cluster.waitUntilSettled()
             try await workload.fill(cluster.makeClient()) { progress.show(cluster.name, fraction: $0) }

@@ -71,14 +71,14 @@ final class CompareCluster: Sendable {
 
     // MARK: Processes
 
-    /// Starts the processes. The caller must call `kill`, even if this throws.
-    func start() throws {
+    /// Starts the processes. The caller must call `kill`.
+    func start() {
         for command in [["controller"]] + nodes.map({ ["node", "--name", $0.name] }) {
             let log = NodeLog()
-            let child = try ChildProcess(
+            let child = ChildProcess(
                 executable: "/proc/self/exe",
                 arguments: [ParentWatch.flag] + command + ["--config", configurationPath],
-                environment: ProcessInfo.processInfo.environment.filter { !$0.key.hasPrefix("KV_") }
+                inheritsSettings: false
             ) { log.append($0) }
             children.locked { $0.append((child, log)) }
         }
@@ -86,7 +86,7 @@ final class CompareCluster: Sendable {
 
     func kill() async {
         let started = children.locked { $0.map(\.process) }
-        for child in started { child.forceKill() }
+        for child in started { child.send(SIGKILL) }
         for child in started { _ = await child.termination }
     }
 
@@ -110,10 +110,7 @@ final class CompareCluster: Sendable {
     }
 
     private func signalProcesses(_ signal: Int32) {
-        // The call fails only if the process has just exited, which `exitMessage` reports.
-        for (child, _) in children.locked({ $0 }) where child.terminationIfExited == nil {
-            _ = Glibc.kill(child.processID, signal)
-        }
+        for (child, _) in children.locked({ $0 }) { child.send(signal) }
     }
 
     /// Describes a process that has exited; `nil` while all are running.

@@ -171,7 +171,7 @@ struct CompareRunner: Sendable {
         let termination = await withTaskCancellationHandler {
             await child.termination
         } onCancel: {
-            child.forceKill()
+            child.send(SIGKILL)
         }
         try Task.checkCancellation()
         let state = childOutput.state.locked { $0 }

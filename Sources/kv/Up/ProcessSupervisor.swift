@@ -36,32 +36,25 @@ struct ProcessSupervisor: Sendable {
         var backOff = BackOff()
         while !Task.isCancelled {
             let startedAt = ContinuousClock.now
-            let failureReason: String
-            do throws(CommandFailure) {
-                let child = try ChildProcess(executable: executable, arguments: spec.arguments) { [self] line in
-                    log.locked { $0.append(line) }
-                    if let level = LogLine.level(of: line), level < .warning { return }
-                    // Skip the controller's events, because `ClusterWatcher` prints them.
-                    if wasEverHealthy(), line.contains("kv.event") { return }
-                    printLine(String(line))
-                }
-                onProcessIDChange(child.processID)
-                let termination = await wait(for: child, waitBeforeStopping)
-                onProcessIDChange(nil)
-                if Task.isCancelled { return reportStopIfUnclean(termination) }
-                guard wasEverHealthy() else {
-                    throw CommandFailure(.error, "\(spec.name) could not start: it \(termination)")
-                }
-                failureReason = "\(termination)"
-            } catch {
-                // Once the cluster has been healthy, an error in one process does not stop the rest. The error may be
-                // temporary: resources may become available, or the binary may be in the middle of being replaced.
-                guard wasEverHealthy() else { throw error }
-                failureReason = error.message
+            let child = ChildProcess(executable: executable, arguments: spec.arguments, onStart: onProcessIDChange) {
+                [self] line in
+                log.locked { $0.append(line) }
+                if let level = LogLine.level(of: line), level < .warning { return }
+                // Skip the controller's events, because `ClusterWatcher` prints them.
+                if wasEverHealthy(), line.contains("kv.event") { return }
+                printLine(String(line))
             }
-            guard restartsOnFailure else { return printLine("\(failureReason); not restarting (--no-restart)") }
+            let termination = await wait(for: child, waitBeforeStopping)
+            onProcessIDChange(nil)
+            if Task.isCancelled { return reportStopIfUnclean(termination) }
+            // Once the cluster has been healthy, a failure of one process does not stop the rest. It may be temporary:
+            // resources may become available, or the binary may be in the middle of being replaced.
+            guard wasEverHealthy() else {
+                throw CommandFailure(.error, "\(spec.name) could not start: it \(termination)")
+            }
+            guard restartsOnFailure else { return printLine("\(termination); not restarting (--no-restart)") }
             let delay = backOff.delay(afterRunning: ContinuousClock.now - startedAt)
-            printLine("\(failureReason); restarting in \(delay.milliseconds) ms")
+            printLine("\(termination); restarting in \(delay.milliseconds) ms")
             do { try await Task.sleep(for: delay) } catch { return }
         }
     }
@@ -82,9 +75,9 @@ struct ProcessSupervisor: Sendable {
         } onCancel: {
             let task = Task {
                 await waitBeforeStopping()
-                child.closeInputAndTerminate()
+                await child.closeInputAndTerminate()
                 do { try await Task.sleep(for: ProcessSupervisor.stopTimeout) } catch { return }
-                child.forceKill()
+                child.send(SIGKILL)
             }
             stopTask.locked { $0 = task }
         }

@@ -45,9 +45,9 @@ final class NodeUnderTest {
 
     /// Starts the node, and returns when it can serve.
     func start() async throws {
-        child = try ChildProcess(
+        child = ChildProcess(
             executable: "/proc/self/exe", arguments: [ParentWatch.flag, "node", "--config", configurationPath],
-            environment: ProcessInfo.processInfo.environment.filter { !$0.key.hasPrefix("KV_") }
+            inheritsSettings: false
         ) { [log] in log.append($0) }
         try await runSupervised { [probe] in try await probe.waitUntilReady() }
     }
@@ -71,19 +71,19 @@ final class NodeUnderTest {
 
     /// Sends SIGTERM, and expects a clean exit.
     func stop() async throws {
-        child?.terminate()
+        child?.send(SIGTERM)
         try await awaitExit(expecting: .status(0))
     }
 
     func kill() async throws {
-        child?.forceKill()
+        child?.send(SIGKILL)
         try await awaitExit(expecting: .signal(SIGKILL))
     }
 
     /// Kills the node after a failure, so that its log is complete and its files can be removed.
     /// - Returns: how the node exited; `nil` if it exited by SIGKILL, as this call intends, or if there was no process.
     func killAfterFailure() async throws -> ChildProcess.Termination? {
-        child?.forceKill()
+        child?.send(SIGKILL)
         let termination = try await awaitExit()
         return termination == .signal(SIGKILL) ? nil : termination
     }

@@ -1,6 +1,7 @@
 import KVClient
 import KVProtocols
 import KVServer
+import Subprocess
 
 /// Prints the events of `kv watch`, and runs its command for each.
 struct EventPrinter {
@@ -51,7 +52,7 @@ struct EventPrinter {
     /// - Parameter change: `nil` for a reset.
     private func runCommand(after change: Change?) async throws {
         guard let command else { return }
-        let variables = [
+        let variables: [Environment.Key: String?] = [
             "KV_WATCH_EVENT": change?.kind.rawValue ?? "reset", "KV_WATCH_KEY": change?.key ?? "",
             "KV_WATCH_VERSION": change?.version.description ?? "",
         ]

@@ -33,8 +33,8 @@ class ResettingNode(BaseHTTPRequestHandler):
 
 
 class WatchCommandTests(LockCase):
-    def watch(self, *words: str) -> Popen[bytes]:
-        return self.spawn([self.cluster.executable, "watch", "--url", self.url, "--count", "1", *words])
+    def watch(self, *words: str, before: tuple[str, ...] = ()) -> Popen[bytes]:
+        return self.spawn([*before, self.cluster.executable, "watch", "--url", self.url, "--count", "1", *words])
 
     def test_the_current_keys_come_first_and_do_not_count(self) -> None:
         self.store.put(self.name, b"1")
@@ -95,6 +95,19 @@ class WatchCommandTests(LockCase):
             watch.terminate()
             self.assertEqual(self.line(watch), "stopped")
             self.exits(watch, -signal.SIGTERM)
+
+    def test_the_status_of_the_command_is_right_if_sigchld_is_ignored(self) -> None:
+        marker = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()), "failed")
+        script = f"[ -e {marker} ] || {{ touch {marker}; exit 3; }}"
+        watch = self.watch("--view", self.name, "--exec", script, before=("env", "--ignore-signal=CHLD"))
+        self.assertEqual(self.exits(watch, 0).count("exited with status 3; retrying"), 1)
+
+    def test_the_command_inherits_nohup_and_need_not_read_its_input(self) -> None:
+        self.store.put(self.name, b"v" * 500_000)
+        script = "exec <&-; sleep 0.2; sh -c 'kill -HUP $$; echo alive'"
+        watch = self.watch("--view", self.name, "--exec", script, before=("nohup",))
+        self.assertEqual(self.line(watch), "alive")
+        self.assertNotIn("retrying", self.exits(watch, 0))
 
     def test_a_view_prints_only_changed_values(self) -> None:
         self.store.put(self.name, b"\xff")

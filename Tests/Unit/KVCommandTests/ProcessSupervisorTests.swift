@@ -39,7 +39,7 @@ import Testing
         let lines = Mutex<[String]>([])
         let script = #"test -e "$0.ran" && echo second && exec cat; touch "$0.ran"; rm "$0"; echo first; exit 7"#
         try await keep(script, wasHealthy: true) { program, line in
-            if line.contains("cannot start") { #expect(throws: Never.self) { try link(program) } }
+            if line.contains("could not be run") { #expect(throws: Never.self) { try link(program) } }
             lines.withLock { $0.append(line) }
             return line == "second"
         }

@@ -6,13 +6,14 @@ import Testing
 @testable import KVSecurity
 
 @Suite struct CAFileTests {
-    @Test func `a replaced file is loaded, and a missing or partial one is not`() throws {
+    @Test func `a replaced file is loaded, and a missing or partial one is not`() async throws {
         let directory = try TestDirectory()
-        let texts = try ["first", "second"].map { name in
+        var texts: [String] = []
+        for name in ["first", "second"] {
             let security = SecurityDirectory(path: "\(directory.path)/\(name)")
             try security.create()
-            try security.makeAuthority(cluster: name)
-            return try String(contentsOfFile: "\(security.path)/ca.crt", encoding: .utf8)
+            try await security.makeAuthority(cluster: name)
+            texts.append(try String(contentsOfFile: "\(security.path)/ca.crt", encoding: .utf8))
         }
         let path = "\(directory.path)/first/ca.crt"
         let file = try CAFile(path: path)

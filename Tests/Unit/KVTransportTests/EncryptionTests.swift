@@ -9,21 +9,21 @@ import Testing
 
 /// Links between nodes that have certificates.
 @Suite struct EncryptionTests {
-    private static func certificates(_ names: [String]) throws -> [String: ClusterCertificates] {
+    private static func certificates(_ names: [String]) async throws -> [String: ClusterCertificates] {
         let directory = SecurityDirectory(path: NSTemporaryDirectory() + "kv-peers-\(UUID())")
         try directory.create()
         defer { #expect(throws: Never.self) { try FileManager.default.removeItem(atPath: directory.path) } }
-        try directory.makeAuthority(cluster: "test")
+        try await directory.makeAuthority(cluster: "test")
         var certificates: [String: ClusterCertificates] = [:]
         for name in names {
-            _ = try directory.makeCertificate(.init(name: name, hosts: ["127.0.0.1"]))
+            _ = try await directory.makeCertificate(.init(name: name, hosts: ["127.0.0.1"]))
             certificates[name] = try ClusterCertificates(directory: directory.path, name: name)
         }
         return certificates
     }
 
     @Test func `messages pass between nodes of one cluster`() async throws {
-        let certificates = try Self.certificates(["node1", "node2"])
+        let certificates = try await Self.certificates(["node1", "node2"])
         try await withGroup { group in
             let first = TestNode(1, certificates: certificates["node1"], group: group)
             let second = TestNode(2, certificates: certificates["node2"], group: group)
@@ -36,7 +36,7 @@ import Testing
     }
 
     @Test func `a link closes when the map excludes its certificate`() async throws {
-        let certificates = try Self.certificates(["node1", "node2"])
+        let certificates = try await Self.certificates(["node1", "node2"])
         try await withGroup { group in
             let first = TestNode(1, certificates: certificates["node1"], group: group)
             let second = TestNode(2, certificates: certificates["node2"], group: group)
@@ -57,8 +57,8 @@ import Testing
     /// Each impostor claims to be node 2, in a cluster that has a node 2.
     @Test(arguments: ["no certificate", "of another node", "of another authority"])
     func `a peer without a valid certificate for its name is rejected`(impostor: String) async throws {
-        let certificates = try Self.certificates(["node1", "node3"])
-        let strangers = try Self.certificates(["node2"])
+        let certificates = try await Self.certificates(["node1", "node3"])
+        let strangers = try await Self.certificates(["node2"])
         try await withGroup { group in
             let node = TestNode(1, certificates: certificates["node1"], group: group)
             let port = try await node.network.start()
