@@ -1,3 +1,4 @@
+import DequeModule
 import KVClient
 import KVProtocols
 import KVSnapshot
@@ -5,7 +6,7 @@ import KVSnapshot
 /// Reads an import's source ahead, so that one write of the undo file can hold everything that the import replaces.
 struct UndoableImport<Source: ImportSource>: ImportSource {
     private(set) var source: Source
-    private var items: ArraySlice<ImportItem> = []
+    private var items: Deque<ImportItem> = []
     /// The end of the source or its error, if it was reached while reading ahead.
     private var end: Result<Void, any Error>?
 

@@ -63,7 +63,7 @@ private final class WatchQueue: Sendable {
 private final class LocalWatch: WatchSource {
     private let queue = WatchQueue()
     private var batches: AsyncThrowingStream<WatchQueue.Batch, any Error>.Iterator
-    private var items: ArraySlice<WatchItem> = []
+    private var unread: ArraySlice<WatchItem> = []
     /// Finishing this stream stops the task that delivers the items.
     private let stop: AsyncStream<Never>.Continuation
 
@@ -87,15 +87,15 @@ private final class LocalWatch: WatchSource {
 
     func next() async throws(StoreError) -> WatchItem? {
         do {
-            while items.isEmpty {
+            while unread.isEmpty {
                 guard let batch = try await batches.next() else { return nil }
                 queue.release(batch)
-                items = batch.items[...]
+                unread = batch.items[...]
             }
         } catch {
             throw StoreError(.unavailable, "the watch was interrupted: \(error)")
         }
-        return items.popFirst()
+        return unread.popFirst()
     }
 
     private static func deliver(_ admitted: AdmittedWatch, _ target: WatchTarget, to queue: WatchQueue) async {

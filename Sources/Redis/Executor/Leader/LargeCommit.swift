@@ -1,3 +1,4 @@
+import DequeModule
 import KVOperations
 import KVProtocols
 import KVRedisCommands
@@ -33,7 +34,7 @@ final class LargeCommit {
     private var phase: Phase
     private var rootVersion: Version?
     private var remainingComparisons: ArraySlice<RecordSet.Comparison>
-    private var unstagedRecords: ArraySlice<WriteSet.Write> = []
+    private var unstagedRecords: Deque<WriteSet.Write> = []
     private var unstagedSteps: Range<Int>
     /// The number of comparisons or staged records in the last transaction, and the wall-clock time of the last
     /// comparisons.
@@ -128,7 +129,7 @@ final class LargeCommit {
             guard isWrite else { return .committed(nil) }
             phase = .staging
         case .staging:
-            unstagedRecords = unstagedRecords.dropFirst(lastAttempt.count)
+            unstagedRecords.removeFirst(lastAttempt.count)
             if unstagedRecords.isEmpty, unstagedSteps.isEmpty { phase = .committing }
         case .committing:
             return .committed(writeSet.stepNumbers.isEmpty ? nil : writtenVersion.map { (committedMarker, $0) })
@@ -141,10 +142,9 @@ final class LargeCommit {
         while bytes < limits.stepBytes, records.count < limits.stepRecords {
             if records.count == unstagedRecords.count {
                 guard let step = unstagedSteps.popFirst() else { break }
-                // Copying the slice releases the records that are already staged.
-                unstagedRecords = (Array(unstagedRecords) + writeSet.stage(step: step, partBytes: partBytes))[...]
+                unstagedRecords += writeSet.stage(step: step, partBytes: partBytes)
             }
-            records.append(unstagedRecords[unstagedRecords.startIndex + records.count])
+            records.append(unstagedRecords[records.count])
             bytes += records[records.count - 1].value?.bytes.count ?? 0
         }
         lastAttempt.count = records.count
