@@ -55,7 +55,6 @@ package struct TokensDocument: Codable, Hashable, Sendable {
         /// The key prefix to which the token is restricted; empty for all keys.
         package var prefix: String
         /// The first 16 hexadecimal digits of the token's SHA-256 hash, which distinguish tokens with the same name.
-        /// Since 0.4.0.
         package var id: String?
 
         package init(name: String, rights: String, prefix: String, id: String? = nil) {

@@ -32,18 +32,16 @@ package struct HealthDocument: Codable, Hashable, Sendable {
     package var verdict: Verdict
     /// Sentences that explain why the health status is not `ok`.
     package var reasons: [String]
-    /// The code of each entry of `reasons`. Older releases don't send it.
-    package var reasonCodes: [ReasonCode]?
+    /// The code of each entry of `reasons`.
+    package var reasonCodes: [ReasonCode] = []
     /// The node that each entry of `reasons` is about; `nil` (null) unless its code begins with `node_`.
     package var reasonNodes: [String?]?
-    /// Remarks for operators about matters that do not affect service. Releases that support only cluster level 5 do
-    /// not send this field.
-    package var notes: [String]?
-    /// Actions that the operator can take. Absent when there is nothing to do, and in releases before 0.5.0.
+    /// Remarks for operators about matters that do not affect service.
+    package var notes: [String]
+    /// Actions that the operator can take. Absent when there is nothing to do.
     package var advice: [AdviceDocument]?
     package var cluster: String
-    /// The cluster ID, which distinguishes clusters with the same name. Absent without a cluster map, and in older
-    /// releases.
+    /// The cluster ID, which distinguishes clusters with the same name. Absent without a cluster map.
     package var clusterID: String?
     package var mapEpoch: UInt64
     package var nodes: Nodes
@@ -51,11 +49,10 @@ package struct HealthDocument: Codable, Hashable, Sendable {
     /// The nodes whose simultaneous failure raised the mass failure alarm. No replicas move until these nodes return or
     /// an operator acknowledges the alarm.
     package var alarm: [String]?
-    /// Whether the controller can store its state. Every published release sends this field.
-    package var storable: Bool?
-    /// Whether repairs are suspended until an operator runs `kv recover`. Releases that support only cluster level 5 do
-    /// not send this field.
-    package var recoveryNeeded: Bool?
+    /// Whether the controller can store its state.
+    package var storable: Bool
+    /// Whether repairs are suspended until an operator runs `kv recover`.
+    package var recoveryNeeded: Bool
     /// The name of the node that runs the embedded controller. Absent with a separate controller, and while no node
     /// runs the controller.
     package var active: String?
@@ -66,15 +63,14 @@ package struct HealthDocument: Codable, Hashable, Sendable {
     package var controllerMoving: Bool?
     /// The partial failures of running nodes; absent when there are none.
     package var conditions: [ConditionDocument]?
-    /// The replication policy. This field, `unavailable` and `redundancy` are absent without a cluster map, and in
-    /// older releases.
+    /// The replication policy. This field, `unavailable` and `redundancy` are absent without a cluster map.
     package var policy: PolicyDocument?
     package var unavailable: UnavailableDocument?
     /// The redundancy of the cluster. Each value is the minimum across all partitions.
     package var redundancy: RedundancyDocument?
     /// The disk space shortage that blocks moves; absent if there is enough space.
     package var waitingForSpace: ShortageDocument?
-    /// The partitions that a recovery has lost, until they are restored. Since 0.6.0.
+    /// The partitions that a recovery has lost, until they are restored.
     package var lost: LossDocument?
     /// The `TokenLedger.digest` of the tokens that every process has applied and saved. Absent until a change is
     /// confirmed, and without security.
@@ -173,16 +169,15 @@ package struct NodeHealthDocument: Codable, Hashable, Sendable {
     /// `ok`, `degraded` or `failed`.
     package var verdict: String
     package var reasons: [String]
-    /// The stable code of each entry in `reasons`. Absent in older releases.
+    /// The stable code of each entry in `reasons`.
     package var reasonCodes: [String]?
     package var node: String
     /// The node's ID; `nil` (null) while the node does not belong to the cluster.
     @OrNull package var id: UInt32?
     package var cluster: String
-    /// The cluster ID, which distinguishes clusters with the same name. Absent without a cluster map, and in older
-    /// releases.
+    /// The cluster ID, which distinguishes clusters with the same name. Absent without a cluster map.
     package var clusterID: String?
-    /// The controller's base URL for clients. Absent in older releases.
+    /// The controller's base URL for clients.
     package var controller: String?
     package var mapEpoch: UInt64
     package var backend: String

@@ -67,7 +67,7 @@ package struct MapDocument: Codable, Hashable, Sendable {
     }
 
     package var cluster: String
-    /// The cluster ID, in decimal. Older releases do not send it.
+    /// The cluster ID, in decimal.
     package var clusterID: String?
     package var epoch: UInt64
     package var policy: Policy

@@ -38,7 +38,7 @@ package struct NodeDocument: Codable, Hashable, Sendable {
     package var state: State
     /// Sentences that explain the node's state or its problems.
     package var reasons: [String]
-    /// The code of each entry of `reasons`. Older releases don't send it.
+    /// The code of each entry of `reasons`.
     package var reasonCodes: [ReasonCode]?
     /// `true` when a draining node holds no replicas and is safe to stop; otherwise absent.
     package var drained: Bool?
@@ -52,22 +52,21 @@ package struct NodeDocument: Codable, Hashable, Sendable {
     package var weight: Int
     /// The type in the node's configuration, such as `lmdb` or `plugin`.
     package var backend = ""
-    /// The name that the backend reports, which for a plugin differs from `backend`. Older releases don't send it.
+    /// The name that the backend reports, which for a plugin differs from `backend`.
     package var backendName: String?
     package var backendChange: BackendChangeDocument?
     /// `true` if a compaction would convert the data to a disk format that is smaller or faster; otherwise absent.
     package var gainsFromMigration: Bool?
     package var keys: UInt64 = 0
     package var bytesOnDisk: UInt64 = 0
-    /// The part of `bytesOnDisk` that the backend can overwrite without growing its files. Absent for older nodes.
+    /// The part of `bytesOnDisk` that the backend can overwrite without growing its files.
     package var bytesReusable: UInt64?
     /// The disk space used by the journal and by the reserve that is kept in case the disk fills up. `bytesOnDisk` does
-    /// not include it. Absent for older nodes.
+    /// not include it.
     package var bytesReserved: UInt64?
-    /// The free space on the disk of the node's data directory. Absent for nodes before 0.6.0.
+    /// The free space on the disk of the node's data directory.
     package var bytesFree: UInt64?
-    /// The node's recent storage latencies. Absent for older nodes, for nodes that are down, and in the first seconds
-    /// after a start.
+    /// The node's recent storage latencies. Absent for nodes that are down, and in the first seconds after a start.
     package var storageLatency: LatencyDocument?
     /// The number of changed keys that are still only in the journal. The backend's statistics do not include them.
     package var unflushed: UInt64?

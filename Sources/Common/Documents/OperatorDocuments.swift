@@ -152,7 +152,7 @@ package struct RecoveryDocument: Codable, Hashable, Sendable {
     /// The nodes that must be stopped, because they could still serve the recovered partitions or run a controller.
     package var nodesToStop: [String]
     /// The plan's ID, derived from the data losses and the nodes to stop. A request that gives this ID runs only if the
-    /// plan is unchanged. Since 0.5.0.
+    /// plan is unchanged.
     package var plan: String?
     /// The nodes that know that an earlier recovery has dropped them from the cluster. Absent if empty.
     package var leftBehind: [String]?

@@ -34,8 +34,7 @@ package struct PartitionsDocument: Codable, Hashable, Sendable {
         /// The number of members that must respond to a read. A write needs this many responses too, in addition to
         /// meeting `writeQuorum`.
         package var readQuorum: Int?
-        /// Whether the partition can serve reads; `writes` is the same for writes. Older releases omit `reads`,
-        /// `writes` and `redundancy`.
+        /// Whether the partition can serve reads; `writes` is the same for writes.
         package var reads: Bool?
         package var writes: Bool?
         package var redundancy: RedundancyDocument?

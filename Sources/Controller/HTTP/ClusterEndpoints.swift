@@ -20,7 +20,7 @@ struct ClusterEndpoints {
             let note: String =
                 "\(origin) is running but cannot reach the controller, so this status came through a peer. Check the "
                 + "link from \(origin) to \(health.active ?? "the controller")"
-            health.notes = [note] + (health.notes ?? [])
+            health.notes = [note] + health.notes
             // Omit the advice about `origin`, because that advice assumes that the node is down.
             let advice: [AdviceDocument] = (health.advice ?? []).filter { !$0.nodes.contains(origin) }
             health.advice = advice.isEmpty ? nil : advice

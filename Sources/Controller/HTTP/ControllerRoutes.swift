@@ -166,7 +166,7 @@ enum ControllerMetrics {
         text.gauge("kv_map_epoch", "Epoch of the newest cluster map.", health.mapEpoch)
         text.gauge("kv_nodes", "Nodes in the cluster.", health.nodes.total)
         text.gauge("kv_nodes_up", "Nodes that are up.", health.nodes.up)
-        let isSplit: Bool = health.reasonCodes?.contains(.clusterSplit) == true
+        let isSplit: Bool = health.reasonCodes.contains(.clusterSplit)
         text.gauge("kv_cluster_split", "1 if the cluster has split, and no side is chosen.", isSplit ? 1 : 0)
         text.family("kv_partitions", "Partitions, by state.", "gauge")
         text.sample("kv_partitions", "state=\"ok\"", health.partitions.ok)

@@ -27,7 +27,7 @@ struct ListAlarms: AsyncParsableCommand {
         let client = target.controllerClient()
         let health: HealthDocument = try await client.fetchDocument("/health", as: HealthDocument.self)
         let (nodes, isSplit): ([String], Bool) = (
-            health.alarm ?? [], health.reasonCodes?.contains(.clusterSplit) == true
+            health.alarm ?? [], health.reasonCodes.contains(.clusterSplit)
         )
         if isSplit { Output.note("the cluster has split; `kv status` shows the choice") }
         if output.output == .json {

@@ -41,7 +41,7 @@ struct Status: AsyncParsableCommand {
                 let response = try await client.request(.get, "/health")
                 let health = try client.decode(HealthDocument.self, from: response)
                 if let reasonNotToStopNode = health.reasonNotToStopNode {
-                    if health.reasonCodes?.contains(.noController) == true { client.reselect() }
+                    if health.reasonCodes.contains(.noController) { client.reselect() }
                     throw CommandFailure(.error, reasonNotToStopNode, isTransient: true)
                 }
                 return response
@@ -93,12 +93,12 @@ struct Status: AsyncParsableCommand {
 
     private func print(_ health: HealthDocument, _ nodes: NodesDocument?) {
         Output.line("cluster \(Terminal.printable(health.cluster)): \(health.verdict), map \(health.mapEpoch)")
-        for line in health.reasons + (health.notes ?? []) { Output.line("  \(Terminal.printable(line))") }
+        for line in health.reasons + health.notes { Output.line("  \(Terminal.printable(line))") }
         let partitions = health.partitions
         let counts: String =
             "ok \(partitions.ok), moving \(partitions.moving), under-replicated "
             + "\(partitions.underReplicated), leaderless \(partitions.leaderless)"
-        let hasPartialView: Bool = health.reasonCodes?.contains(.partialView) == true
+        let hasPartialView: Bool = health.reasonCodes.contains(.partialView)
         Output.line("partitions: \(partitions.total), \(hasPartialView ? "state unknown" : counts)")
         health.policyLines.forEach(Output.line)
         if let replicas = health.controllerNodes {

@@ -29,8 +29,8 @@ extension RedundancyDocument {
 }
 
 extension HealthDocument {
-    /// Lines that describe the policy and the failures that the cluster can currently survive. Empty if the server runs
-    /// an older release, or if there is no cluster map.
+    /// Lines that describe the policy and the failures that the cluster can currently survive. Empty without a cluster
+    /// map.
     var policyLines: [String] {
         guard let policy, let unavailable, let redundancy else { return [] }
         let state: String =

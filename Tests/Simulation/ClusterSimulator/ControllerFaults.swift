@@ -66,7 +66,7 @@ final class ControllerFaults {
             controller.call { try node.isDraining ? $0.undrain(node.name) : $0.drain(node.name) }
         }
         guard hasTriedRecovery || cluster.scenario.faults.contains(.controllerLoss),
-            controller.call({ $0.health().recoveryNeeded == true }) ?? true
+            controller.call({ $0.health().recoveryNeeded }) ?? true
         else { return neededSince = nil }
         let since = neededSince ?? time.now
         neededSince = controller.embedded.contains(where: \.isRecovering) ? nil : since

@@ -133,7 +133,7 @@ final class OutageFault {
             time.run(for: 1_500_000)
             // Requests that have failed at some nodes stay in the report for a while.
             if let state = report(), summary(state) == before,
-                attempt == 8 || state.health.reasonCodes?.contains(.requestsFailing) != true
+                attempt == 8 || !state.health.reasonCodes.contains(.requestsFailing)
             {
                 return state
             }
@@ -160,7 +160,7 @@ final class OutageFault {
         if reads != writes { time.count(.readOnlyPartitions) }
         let health = state.health
         // Requests can fail at some nodes and work at others. `StatusOracle` checks that they really fail.
-        let failsSomewhere = health.reasonCodes?.contains(.requestsFailing) == true
+        let failsSomewhere = health.reasonCodes.contains(.requestsFailing)
         func agrees(_ reported: Bool?, _ works: Bool) -> Bool { reported == works || failsSomewhere && works }
         for row in state.partitions
         where !agrees(row.reads, reads[row.partition]) || !agrees(row.writes, writes[row.partition]) {
@@ -171,7 +171,7 @@ final class OutageFault {
         if health.unavailable != counts || state.partitions.count != writes.count {
             time.fail(.health, "reads work: \(reads), writes work: \(writes), but the summary is \(health)")
         }
-        if health.recoveryNeeded != true, (health.verdict == .failed) != writes.contains(false) {
+        if !health.recoveryNeeded, (health.verdict == .failed) != writes.contains(false) {
             time.fail(.health, "writes work: \(writes), but the verdict is \(health.verdict): \(health.reasons)")
         }
         guard let tolerated, victims.count <= tolerated else { return }

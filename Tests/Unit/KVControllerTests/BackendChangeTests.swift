@@ -24,7 +24,7 @@ import Testing
         #expect(health.notes == ["worker2 is changing its backend from lmdb to sqlite: 40% done"])
         (change.state, change.bytesAfter) = (.finished, 1_536)
         try await report(change, &cluster)
-        #expect(await cluster.controller.health().notes ?? [] == [])
+        #expect(await cluster.controller.health().notes == [])
         try await cluster.run(1_000)
         try await cluster.restartController()
         try await cluster.run(1_000)
@@ -61,6 +61,6 @@ import Testing
         var cluster = try await started()
         try cluster.change("worker3") { $0.adjust = { $0.gainsFromMigration = true } }
         try await cluster.run(1_000)
-        #expect(await cluster.controller.health().notes?.first?.hasSuffix("kv backend compact worker3") == true)
+        #expect(await cluster.controller.health().notes.first?.hasSuffix("kv backend compact worker3") == true)
     }
 }

@@ -252,7 +252,7 @@ import Testing
         let before = try await cluster.map()
         try await cluster.run(15_000)
         #expect(try await cluster.map() == before)
-        #expect(await cluster.controller.health().reasonCodes?.first == .controllerStorageFailed)
+        #expect(await cluster.controller.health().reasonCodes.first == .controllerStorageFailed)
         #expect(await cluster.controller.health().storable == false)
         cluster.backend.fail(with: nil)
         try await cluster.run(until: isHealed)

@@ -68,7 +68,7 @@ import Testing
 
     @Test func heartbeatsFromAnotherClusterAreReported() throws {
         _ = try send(isNext: false) { ($0.name, $0.cluster) = ("extra", 7) }
-        #expect(cluster.core.health().notes?.contains { $0.contains("arriving from extra (cluster ID 7)") } == true)
+        #expect(cluster.core.health().notes.contains { $0.contains("arriving from extra (cluster ID 7)") })
     }
 
     @Test mutating func aRemovedNameNeedsAValidInvitation() throws {
@@ -88,7 +88,7 @@ import Testing
         try cluster.core.remove("worker2")
         try cluster.run(10_000)
         #expect(try send(isNext: false) { $0.mapEpoch = 1_000 }.verdict == .refused)
-        #expect(!cluster.core.health().needsRecovery)
+        #expect(!cluster.core.health().recoveryNeeded)
     }
 
     @Test mutating func aRecoveryRemembersRemovedNames() throws {

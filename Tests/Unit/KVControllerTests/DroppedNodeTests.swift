@@ -39,7 +39,7 @@ import Testing
         #expect(reply.verdict == .refused && reply.isDropped == true && reply.node == heartbeat.node)
         let health = cluster.core.health()
         #expect(health.reasons.first?.hasPrefix("The cluster has two continuations: worker2") == true)
-        #expect(health.verdict == .degraded && health.reasonCodes?.first == .clusterSplit)
+        #expect(health.verdict == .degraded && health.reasonCodes.first == .clusterSplit)
         let steps = try #require(health.advice)
         #expect(steps.prefix(2).map(\.when) == [.keepThisContinuation, .keepOtherContinuation])
         #expect(steps.prefix(2).allSatisfy { $0.nodes == ["worker2"] && $0.text.contains("worker1, worker4") })
@@ -57,11 +57,11 @@ import Testing
         #expect(try cluster.core.dismissSplit() == ["worker2"])
         #expect(try serve(1).verdict == .refused, "a new identity would move its data aside")
         let health = cluster.core.health()
-        #expect(health.reasonCodes?.contains(.clusterSplit) == false)
-        #expect(health.remarks.contains { $0.contains("two continuations") })
+        #expect(!health.reasonCodes.contains(.clusterSplit))
+        #expect(health.notes.contains { $0.contains("two continuations") })
         #expect(health.advice?.first?.when == .canReturnAsNew)
         _ = try serve(2)
-        #expect(cluster.core.health().reasonCodes?.contains(.clusterSplit) == true)
+        #expect(cluster.core.health().reasonCodes.contains(.clusterSplit))
     }
 
     @Test mutating func `a recovery run on a dropped node is reported as a split, and stops nothing`() throws {
@@ -73,8 +73,8 @@ import Testing
             try cluster.run(500)
         }
         let health = cluster.core.health()
-        #expect(!health.needsRecovery && health.verdict != .failed)
-        #expect(health.reasonCodes?.contains(.clusterSplit) == true)
+        #expect(!health.recoveryNeeded && health.verdict != .failed)
+        #expect(health.reasonCodes.contains(.clusterSplit))
         try cluster.core.remove("worker3")
     }
 

@@ -88,7 +88,7 @@ private final class SharedRecords: SystemPartition, @unchecked Sendable {
         let members: [NodeID] = map.system?.members ?? []
         #expect(Set(system.transfers) == Set(members).subtracting([heartbeat(0).node]))
         #expect(core.clusterMap == map)
-        #expect(core.health().reasonCodes?.contains(.linkDown) == true)
+        #expect(core.health().reasonCodes.contains(.linkDown))
         #expect(core.obstacle(toWiping: four[0]) != nil)
 
         // The last peer gets time to reconnect. After that, its silence is its own failure.
@@ -218,7 +218,7 @@ private final class SharedRecords: SystemPartition, @unchecked Sendable {
         let host = node()
         for isSkewed in [false, true] {
             _ = try host.heartbeat(heartbeat(1) { $0.wallMilliseconds = 1 })
-            #expect(host.activeCore()?.health().reasonCodes?.contains(.clockSkew) == isSkewed)
+            #expect(host.activeCore()?.health().reasonCodes.contains(.clockSkew) == isSkewed)
             cluster.fake.clock.advance(2_000)
         }
     }

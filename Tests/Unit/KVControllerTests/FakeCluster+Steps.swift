@@ -90,8 +90,3 @@ extension PolicyDocument {
         replicas == policy.replicas && writeQuorum == policy.write && readQuorum == policy.read
     }
 }
-
-extension HealthDocument {
-    var remarks: [String] { notes ?? [] }
-    var needsRecovery: Bool { recoveryNeeded ?? false }
-}

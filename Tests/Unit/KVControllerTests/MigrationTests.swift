@@ -37,7 +37,7 @@ import Testing
         let before: ClusterMap = try await cluster.map()
         try await cluster.run(120_000)
         #expect(try await cluster.map() == before && before.level == ClusterLevel.oldestStored)
-        #expect(await cluster.controller.health().remarks.contains { $0.contains(reason) })
+        #expect(await cluster.controller.health().notes.contains { $0.contains(reason) })
     }
 
     @Test func `old nodes keep serving, and nothing changes while one of them runs`() async throws {
@@ -112,7 +112,7 @@ import Testing
         cluster.nodes[2].mapEpoch += 1
         try await cluster.run(60_000)
         #expect(try await cluster.map().level == ClusterLevel.oldestStored)
-        #expect(await cluster.controller.health().needsRecovery)
+        #expect(await cluster.controller.health().recoveryNeeded)
     }
 
     @Test func `a recovery from old maps migrates, and keeps their quorum sizes`() async throws {

@@ -125,15 +125,15 @@ extension FakeCluster {
         var cluster = try await started(3)
         try await cluster.controller.setPolicy(ReplicationPolicy(replicas: 3, write: 3, read: 1))
         try await cluster.run { try await $0.controller.policy().partitionsLeft == 0 }
-        #expect(await cluster.controller.health().remarks == [Quorum.noFailureWarning])
+        #expect(await cluster.controller.health().notes == [Quorum.noFailureWarning])
         try cluster.stop("worker3")
         try await cluster.run(10_000)
         try await cluster.controller.setPolicy(.standard)
         try await cluster.run(2_000)
         let pending = try #require(try await cluster.controller.policy().pending)
         #expect(pending.contains("16 partitions: waiting for worker3,"))
-        #expect(await cluster.controller.health().remarks == [pending])
+        #expect(await cluster.controller.health().notes == [pending])
         try cluster.start("worker3")
-        try await cluster.run { await $0.controller.health().remarks.isEmpty }
+        try await cluster.run { await $0.controller.health().notes.isEmpty }
     }
 }

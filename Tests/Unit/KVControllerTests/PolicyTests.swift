@@ -17,7 +17,7 @@ import Testing
         var cluster = try await started(["worker1"], partitions: 8)
         #expect(try await copies(cluster) == [1])
         #expect(await cluster.controller.health().verdict == .ok)
-        #expect(await cluster.controller.health().remarks.contains { $0.contains("a disk failure loses data") })
+        #expect(await cluster.controller.health().notes.contains { $0.contains("a disk failure loses data") })
         cluster.settings.nodes = ["worker1", "worker2", "worker3"]
         try await cluster.restartController()
         cluster.nodes += [FakeCluster.process("worker2", 1), FakeCluster.process("worker3", 2)]
@@ -27,7 +27,7 @@ import Testing
         }
         #expect(try await copies(cluster) == [3])
         #expect(try await cluster.map().partitions.allSatisfy { $0.quorum == Quorum(write: 2, read: 2) })
-        #expect(await cluster.controller.health().remarks.isEmpty)
+        #expect(await cluster.controller.health().notes.isEmpty)
         #expect(await cluster.kinds().contains(.rereplicationStarted) == false, "nothing was lost")
         cluster.checkHistory()
     }
@@ -68,12 +68,12 @@ import Testing
         #expect(try await copies(cluster) == [3])
         #expect(try await cluster.controller.policy().says(.standard))
         let note = try #require(
-            await cluster.controller.health().remarks.first { $0.contains("not applied automatically") })
+            await cluster.controller.health().notes.first { $0.contains("not applied automatically") })
         #expect(note.hasSuffix("kv policy --replicas \(replicas) --write-quorum \(write) --read-quorum \(read)"))
         try await cluster.controller.setPolicy(weaker)
         try await cluster.run(until: isCalm)
         #expect(try await copies(cluster) == [replicas])
-        #expect(await cluster.controller.health().remarks.contains(note) == false)
+        #expect(await cluster.controller.health().notes.contains(note) == false)
         cluster.checkHistory()
     }
 
@@ -91,7 +91,7 @@ import Testing
         var heartbeat = cluster.heartbeat(of: cluster.nodes[1], try await cluster.map())
         heartbeat.policy = try ReplicationPolicy(replicas: 3, write: 1, read: 3)
         _ = try await cluster.controller.heartbeat(heartbeat)
-        let notes = await cluster.controller.health().remarks
+        let notes = await cluster.controller.health().notes
         #expect(notes.contains { $0.hasPrefix("The cluster.replication setting of worker2 differs") })
         #expect(await cluster.controller.health().verdict == .ok)
     }
@@ -101,16 +101,16 @@ import Testing
         var heartbeat = cluster.heartbeat(of: cluster.nodes[1], try await cluster.map())
         heartbeat.clusterName = cluster.settings.cluster
         _ = try await cluster.controller.heartbeat(heartbeat)
-        #expect(await cluster.controller.health().remarks.isEmpty)
+        #expect(await cluster.controller.health().notes.isEmpty)
         heartbeat.clusterName = "staging"
         _ = try await cluster.controller.heartbeat(heartbeat)
         #expect(
-            await cluster.controller.health().remarks.isEmpty, "the controller's file may be the one that was changed")
+            await cluster.controller.health().notes.isEmpty, "the controller's file may be the one that was changed")
         var other = cluster.heartbeat(of: cluster.nodes[0], try await cluster.map())
         other.clusterName = cluster.settings.cluster
         _ = try await cluster.controller.heartbeat(other)
         _ = try await cluster.controller.heartbeat(heartbeat)
-        let notes = await cluster.controller.health().remarks
+        let notes = await cluster.controller.health().notes
         #expect(notes.count == 1 && notes[0].hasPrefix("worker2 is configured for cluster staging"))
     }
 }

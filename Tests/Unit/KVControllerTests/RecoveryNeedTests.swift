@@ -60,7 +60,7 @@ import Testing
     @Test func aConflictingMapStopsTheControllerFromPublishing() async throws {
         var cluster = try await started()
         try await cluster.run(1000)
-        #expect(await !cluster.controller.health().needsRecovery)
+        #expect(await !cluster.controller.health().recoveryNeeded)
         try cluster.change("worker3") { $0.mapChecksum = ($0.mapChecksum ?? 0) ^ 1 }
         try await cluster.run(1000)
         try await expectNeed(cluster)
@@ -100,7 +100,7 @@ import Testing
 
     private func expectNeed(_ cluster: FakeCluster) async throws {
         let health = await cluster.controller.health()
-        #expect(health.needsRecovery)
+        #expect(health.recoveryNeeded)
         #expect(health.verdict == .failed)
         #expect(health.reasons.contains { $0.contains("kv recover") }, "\(health.reasons)")
     }

@@ -26,7 +26,7 @@ import Testing
         cluster.published = []
         try await cluster.run { await $0.controller.health().verdict == .ok }
         #expect(cluster.nodes.map(\.id) == before.nodes.map(\.id))
-        #expect(await !cluster.controller.health().needsRecovery)
+        #expect(await !cluster.controller.health().recoveryNeeded)
 
         // The cluster heals again, no ID is assigned twice, and a restart finds the stored state.
         try await cluster.restartController()
@@ -177,7 +177,8 @@ import Testing
         }
         try await cluster.run(1000)
         let health = await cluster.controller.health()
-        #expect(health.needsRecovery && health.reasons.contains { $0.contains("was interrupted") }, "\(health.reasons)")
+        #expect(
+            health.recoveryNeeded && health.reasons.contains { $0.contains("was interrupted") }, "\(health.reasons)")
         #expect(try await cluster.recover().done)
         #expect(try await cluster.map().epoch > 9_000_000)
     }

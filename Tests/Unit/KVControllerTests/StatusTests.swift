@@ -60,7 +60,7 @@ import Testing
         try await cluster.run(4_000)
         let health = await cluster.controller.health()
         let note = nodes == 3 ? "No other node can take the replicas of worker2" : "unless it returns within 4.0 s"
-        #expect(health.remarks.count == 1 && health.remarks[0].contains(note), "\(health.remarks)")
+        #expect(health.notes.count == 1 && health.notes[0].contains(note), "\(health.notes)")
         #expect(health.redundancy == RedundancyDocument(copies: 2, nodeFailures: 0, zoneFailures: nil))
     }
 
@@ -88,7 +88,7 @@ import Testing
             health.verdict == .ok
                 && health.redundancy == RedundancyDocument(copies: 3, nodeFailures: 1, zoneFailures: 0))
         #expect(
-            health.remarks.count == 1 && health.remarks[0].hasPrefix("A failure of zone b would stop 16 partitions"))
+            health.notes.count == 1 && health.notes[0].hasPrefix("A failure of zone b would stop 16 partitions"))
     }
 
     @Test func `an unfinished restore stays in the status for a week, across controller restarts`() async throws {
@@ -102,7 +102,7 @@ import Testing
                         id: "\(now)", timeMs: now, action: action, target: "", token: nil, client: "", via: nil,
                         outcome: outcome))
             }
-            return await cluster.controller.health().remarks.contains { $0.hasPrefix("The restore that started") }
+            return await cluster.controller.health().notes.contains { $0.hasPrefix("The restore that started") }
         }
         #expect(await isNoted(after: "snapshot.restore", "started"))
         #expect(await isNoted(after: "snapshot.restore_end", "interrupted"))

@@ -48,7 +48,7 @@ import Testing
         try cluster.change("worker3") { ($0.isUp, $0.adjust) = (true, { _ in }) }
         try await cluster.run(500)
         #expect(try await verdicts(&cluster, milliseconds: 3_000) == ["ok"])
-        #expect(await cluster.controller.health().remarks.isEmpty)
+        #expect(await cluster.controller.health().notes.isEmpty)
     }
 
     @Test func aPartitionThatStaysWithoutALeaderIsAFault() async throws {
@@ -131,7 +131,7 @@ import Testing
             settings: settings, backend: cluster.backend, logger: FakeCluster.silent, clock: cluster.clock.clock)
         try await cluster.run(30_000)
         let health = await cluster.controller.health()
-        #expect(health.verdict == .ok && health.remarks.contains { $0.hasPrefix("worker5 is configured") })
+        #expect(health.verdict == .ok && health.notes.contains { $0.hasPrefix("worker5 is configured") })
         try await cluster.run(31_000)
         #expect(await cluster.controller.health().verdict == .degraded)
     }
@@ -144,7 +144,7 @@ import Testing
         try cluster.change("worker3") { $0.adjust = { $0.certificateEnd = UInt64(now - 86_400) } }
         try await cluster.run(1_000)
         let health = await cluster.controller.health()
-        let notes = health.remarks.filter { $0.contains("certificate") }
+        let notes = health.notes.filter { $0.contains("certificate") }
         #expect(notes.count == 2 && notes.allSatisfy { $0.contains("kv security init") }, "\(notes)")
         #expect(notes.contains { $0.contains("worker3 expired") })
         #expect(health.verdict == .ok)

@@ -48,7 +48,7 @@ import Testing
         let health = cluster.core.health()
         #expect(health.recoveryNeeded == false && cluster.core.clusterMap == before)
         #expect(
-            (health.notes ?? []).contains { $0.contains("are ignored: \(name)") }
+            health.notes.contains { $0.contains("are ignored: \(name)") }
                 == [.unused, .forgotten].contains(kind))
         #expect(cluster.core.view.state.tokens == nil)
         _ = try cluster.core.invite("other", seconds: 5)

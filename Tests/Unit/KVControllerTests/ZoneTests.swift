@@ -37,12 +37,12 @@ import Testing
         for index in 0..<2 { cluster.nodes[index].address = "10.0.0.1:\(8001 + index)" }
         try await cluster.run(3_000)
         #expect(
-            await cluster.controller.health().notes?.contains { $0.contains("the same host in 4 partitions") } == true)
+            await cluster.controller.health().notes.contains { $0.contains("the same host in 4 partitions") })
         cluster.settings.isolatesZones = true
         try await cluster.restartController()
         try await cluster.run(5_000)
         let health = await cluster.controller.health()
-        #expect(health.verdict == .ok && health.remarks.contains { $0.contains("share a zone in 4 partitions") })
+        #expect(health.verdict == .ok && health.notes.contains { $0.contains("share a zone in 4 partitions") })
         #expect(try await cluster.map().partitions.allSatisfy { $0.members.count == 3 })
     }
 

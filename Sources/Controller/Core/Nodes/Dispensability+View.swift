@@ -84,7 +84,7 @@ extension Dispensability {
         guard [.ok, .degraded].contains(health.verdict) else {
             return "the cluster's status is \(health.verdict)" + (health.reasons.first.map { ": \($0)" } ?? "")
         }
-        if health.storable != true { return "the controller cannot save its state" }
+        if !health.storable { return "the controller cannot save its state" }
         if let failed = health.alarm {
             return "\(failed.joined(separator: ", ")) failed together, and re-replication is paused until they "
                 + "return or the alarm is acknowledged"

@@ -66,7 +66,7 @@ struct StandbyReport {
 
     /// The problems that nodes have reported themselves.
     private static func selfReportedReasons(_ health: HealthDocument) -> [Reason] {
-        zip(health.reasonCodes ?? [], zip(health.reasons, health.reasonNodes ?? []))
+        zip(health.reasonCodes, zip(health.reasons, health.reasonNodes ?? []))
             .map { Reason($0, $1.0, node: $1.1) }
             .filter { [.requestsFailing, .nodeDegraded, .nodeFailed, .linkDown].contains($0.code) }
     }

@@ -46,7 +46,7 @@ final class StatusOracle {
     }
 
     private func check(_ state: StateDocument, isSettled: Bool) {
-        let (health, codes) = (state.health, state.health.reasonCodes ?? [])
+        let (health, codes) = (state.health, state.health.reasonCodes)
         func fail(_ text: String) {
             time.fail(.health, "\(text), but the status is \(health.verdict): \(health.reasons)")
         }
@@ -86,7 +86,7 @@ final class StatusOracle {
         }
         guard isPeerServed else { return }
         time.count(.partialViews)
-        if health.reasonCodes?.contains(.partialView) != true || health.verdict == .failed || health.advice != nil {
+        if !health.reasonCodes.contains(.partialView) || health.verdict == .failed || health.advice != nil {
             time.fail(.health, "a peer of \(name) has a controller, but \(name) reports \(health)")
         }
     }
