@@ -8,7 +8,7 @@ import unittest
 from datetime import timedelta
 from decimal import Decimal
 
-from kvstore import AsyncClient, Client, Get, Increment, Invalid, Put, Refused, version_key
+from kvstore import AsyncClient, BatchError, Client, Get, Increment, Invalid, Put, Refused, version_key
 from scripted import Mock, problem, written
 
 MINUTE = timedelta(minutes=1)
@@ -69,7 +69,7 @@ class TimeoutTests(unittest.TestCase):
                 ("transaction", [], [Get("k")]),
             ):
                 self.assertRaises(Refused, getattr(client, name), *arguments, timeout=MINUTE)
-            client.batch([Get("k")], timeout=MINUTE)
+            self.assertRaises(BatchError, client.batch, [Get("k")], timeout=MINUTE)
             self.assertRaises(Refused, client.get, "k")
             # Requests report the time that they have left, up to a minute.
             is_shortened = [int(re.search(r"timeout=(\d+)", head)[1]) < 60_000 for head, _ in server.requests]
