@@ -237,16 +237,16 @@ class RedisImportTests(unittest.TestCase):
         self.assertEqual(self.target.call("XPENDING", "jobs", BINARY)[0], 598)
         self.assertIn("0 written, 2 already present", self.load("--overwrite"))
 
-    def test_a_cluster_without_consumer_groups_gets_the_entries(self):
+    def test_a_source_that_rejects_xinfo_gives_the_entries(self):
         self.fill([("XADD", "stream", 1, "a", "b"), ("XGROUP", "CREATE", "stream", "group", 0)])
         self.fill([("XGROUP", "CREATE", "empty", "group", 0, "MKSTREAM")])
 
-        def old_release(command, forward):
-            return resp.Error("ERR unknown command") if command[0] == b"XPENDING" else forward(*command)
+        def reject_xinfo(command, forward):
+            return resp.Error("ERR unknown command") if command[0] == b"XINFO" else forward(*command)
 
-        with proxy(self.cluster.redis(), old_release) as address:
-            report = self.load(to=address)
-        self.assertIn('warning: "stream": consumer groups are not imported: upgrade', report)
+        with proxy(self.redis.address, reject_xinfo) as address:
+            report = self.load(source=url(address))
+        self.assertIn('warning: "stream": consumer groups are not imported: the source rejects XINFO', report)
         self.assertIn('warning: "empty": an empty stream is not imported', report)
         self.assertEqual(set(contents(self.target)), {b"stream"})
 

@@ -34,15 +34,10 @@ struct RedisGroupCopier: Sendable {
     let target: RedisConnection
     let key: Bytes
 
-    /// Returns `nil` if consumer groups can be copied. Otherwise returns why they cannot (`cause`), and whether the
-    /// source's stream may have any groups (`mayHaveGroups`).
-    func unsupportedReason() async throws -> (cause: String, mayHaveGroups: Bool)? {
-        let groups: Reply = try await source.call(
-            RedisCommand("XINFO", Bytes("GROUPS"), key), replyBudget: Self.maximumReplyBytes)
-        guard groups.errorCode == nil else { return ("the source rejects XINFO", true) }
-        let probe: Reply = try await target.call(RedisCommand("XPENDING", RedisKeyCopier.temporaryKey(), Bytes("g")))
-        guard probe.errorCode != "NOGROUP" else { return nil }
-        return ("upgrade the cluster and run `kv upgrade finish` first", groups != .array([]))
+    /// Whether the source accepts XINFO, without which the stream's groups cannot be read.
+    func canReadGroups() async throws -> Bool {
+        let command = RedisCommand("XINFO", Bytes("GROUPS"), key)
+        return try await source.call(command, replyBudget: Self.maximumReplyBytes).errorCode == nil
     }
 
     /// Copies the stream's counters and groups to a temporary key on the target.

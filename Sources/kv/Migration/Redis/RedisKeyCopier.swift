@@ -104,16 +104,12 @@ struct RedisKeyCopier: Sendable {
         var warning: String?
         if type == .stream {
             let groupCopier: RedisGroupCopier = RedisGroupCopier(source: source, target: target, key: key)
-            if let unsupportedReason = try await groupCopier.unsupportedReason() {
-                guard sourceKey.length > 0 else {
-                    return Result(
-                        status: .omitted, warning: "an empty stream is not imported: \(unsupportedReason.cause)")
-                }
-                if unsupportedReason.mayHaveGroups {
-                    warning = "consumer groups are not imported: \(unsupportedReason.cause)"
-                }
-            } else {
+            if try await groupCopier.canReadGroups() {
                 sourceKey.groupCopier = groupCopier
+            } else if sourceKey.length > 0 {
+                warning = "consumer groups are not imported: the source rejects XINFO"
+            } else {
+                return Result(status: .omitted, warning: "an empty stream is not imported: the source rejects XINFO")
             }
         }
         return Result(status: try await copy(sourceKey, budget: budget), warning: warning)
