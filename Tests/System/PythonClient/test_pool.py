@@ -1,4 +1,4 @@
-"""The queue for connections, against scripted servers. Tests/System/Connections has the scenarios of all clients."""
+"""The queue for connections, against scripted servers. Tests/System/Clients has the scenarios of all clients."""
 
 import asyncio
 import contextlib
