@@ -37,7 +37,7 @@ class EncodingTests(unittest.TestCase):
 
     def test_a_configuration(self):
         self.kv("init")
-        self.assertTrue(self.check((self.folder / "cluster.json").read_text(), "config", "check"))
+        self.assertIn("nodes", self.check((self.folder / "cluster.json").read_text(), "config", "show"))
 
     def test_a_transaction(self):
         cluster = self.enterContext(Cluster(executable(build=False), self.folder, 1))

@@ -81,7 +81,9 @@ import Testing
         ] {
             #expect(compact.contains(part), "\(part) is not in \(compact)")
         }
-        #expect(try problem { try StoreNode("a", configurationFile: "\(directory.path)/none") }.contains("cannot open"))
+        #expect(
+            try problem { try StoreNode("a", configurationFile: "\(directory.path)/none") }.contains(
+                "cannot read the file"))
     }
 
     @Test func `settings accept text, which becomes a number or a Boolean only where one is needed`() throws {
