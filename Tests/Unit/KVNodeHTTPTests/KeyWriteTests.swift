@@ -22,8 +22,9 @@ import Testing
             node.respond(Self.written)
             let json = headers.merging(["Content-Type": "application/json"]) { first, _ in first }
             let raw = headers.merging(["Content-Type": "application/octet-stream"]) { first, _ in first }
-            #expect(try await http("PUT", "/kv/a", json, body: Self.body).status == 200)
-            #expect(try await http("PUT", "/kv/a?keep_ttl=true", raw, body: "new").status == 200)
+            let status = condition == .absent ? 201 : 200
+            #expect(try await http("PUT", "/kv/a", json, body: Self.body).status == status)
+            #expect(try await http("PUT", "/kv/a?keep_ttl=true", raw, body: "new").status == status)
             let put = KVReplication.Operation.put(.of("a"), value: Self.new, expiresAt: .max, condition)
             #expect(node.operations == [put, put])
         }

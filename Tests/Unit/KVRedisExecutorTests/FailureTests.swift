@@ -93,6 +93,7 @@ import Testing
         #expect(listener.run("DEL list") == ":1")
         partition.run()
         #expect(read.text == "$1 1" && write.text?.hasPrefix("-OOM ") == true)
+        partition.run(for: 3_000)
         #expect(partition.stored("!p/") + partition.stored("!r/") == [])
         #expect(partition.stored("0/").map { "\($0)" } == ["{test}0/a"])
         partition.isFull = false

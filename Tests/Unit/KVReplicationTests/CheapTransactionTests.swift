@@ -12,10 +12,10 @@ import Testing
         var settings = MachineSettings()
         settings.maximumKeysPerVerification = 4
         script = Script(settings: settings)
-        for node in script.nodes {
-            script.machines[node]?.verifiesReads = true
-        }
+        for node in script.nodes { script.machines[node]?.verifiesReads = true }
         script.elect()
+        // A new leader keeps a change log for the watchers that it may have inherited, and so delays no sync.
+        script.run(milliseconds: 3_500)
     }
 
     /// The messages that node 2 gets while `body` runs.

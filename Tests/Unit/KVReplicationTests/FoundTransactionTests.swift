@@ -36,6 +36,7 @@ import Testing
         for key in [x, y] { script.ask(.put(key, "1")) }
         script.loses = { $0.proposes(y) }
         #expect(script.ask(.transact(if: [(x, "1")], Self.two))?.holds == true)
+        script.run(milliseconds: 500)
         script.loses = { $0.asks(about: x, y) }
         script.replaceLeader(1, by: 2)
         #expect(script.record(x, on: 2)?.value != script.record(y, on: 2)?.value)

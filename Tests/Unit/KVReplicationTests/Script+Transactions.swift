@@ -29,6 +29,8 @@ extension Outcome {
 extension Script.Parcel {
     /// Whether this proposes a write to another member: of one of these keys, if any are given.
     func proposes(_ keys: Key...) -> Bool {
+        // An `apply` names no keys. If it is lost, the leader resends each write in an `accept`.
+        if case .apply = outgoing.message { return true }
         guard case .accept(let key, _) = outgoing.message else { return false }
         return keys.isEmpty || keys.contains(key)
     }

@@ -36,7 +36,9 @@ import Testing
             for parcel in sent { script.deliver(parcel) }
         }
         #expect(script.responses[id]?.holds == true)
-        #expect(script.bag.contains { $0.proposes(x) } && script.bag.contains { $0.proposes(y) })
+        #expect([x, y].allSatisfy { script.record($0, on: 2) == nil })
+        script.settle()
+        #expect([x, y].allSatisfy { script.record($0, on: 2)?.value == Array("1".utf8) })
     }
 
     @Test func `a failed comparison runs the other branch and writes nothing`() {
@@ -167,6 +169,8 @@ import Testing
         script.elect()
         script.loses = { $0.outgoing.to == NodeID(2) && ($0.register != nil || $0.proposes()) || $0.proposes(y) }
         #expect(script.ask(.transact(if: [], [(x, "1"), (y, "1")]))?.holds == true)
+        script.run(milliseconds: 500)
+        #expect(script.record(x, on: 3) != nil && script.record(y, on: 3) == nil)
         script.loses = { _ in false }
         script.stores[NodeID(3)]?.corruptRegister()
         script.replaceLeader(1, by: 2)
@@ -236,6 +240,8 @@ import Testing
         let (_, position) = try changes(after: nil)
         script.loses = { $0.proposes(y) }
         #expect(script.ask(.transact(if: [], [(x, "1"), (y, "1"), (z, "1")]))?.holds == true)
+        script.run(milliseconds: 500)
+        #expect(script.record(x, on: 2) != nil && script.record(y, on: 2) == nil)
         #expect(try changes(after: position).0 == [])
         script.loses = { _ in false }
         script.run(milliseconds: 1_000)

@@ -179,6 +179,8 @@ import Testing
         script.crash(NodeID(1))
         script.run(milliseconds: 3_000)
         #expect(script.leader == NodeID(2))
+        #expect(try changes(script, after: position) == .notYet, "the old leader's log may still arrive")
+        script.run(milliseconds: 3_000)
         guard case .lost(let upTo) = try changes(script, after: position) else {
             Issue.record("a change is missing, and nothing says so")
             return
