@@ -30,10 +30,12 @@ final class StopAllMigration {
     }
 
     func start() {
-        let begin: UInt64 = time.duration(300, 1_500)
-        let stop: UInt64 = begin + (time.random.chance(0.3) ? time.duration(1_000, 2_000) : 0)
+        let isSeparate: Bool = cluster.scenario.hasSeparateController
+        // An embedded controller needs an election first, and should still migrate during the faults.
+        let begin: UInt64 = isSeparate ? time.duration(300, 1_500) : time.duration(100)
+        let stop: UInt64 = begin + (isSeparate && time.random.chance(0.3) ? time.duration(1_000, 2_000) : 0)
         let forgotten: NodeHost? = time.random.chance(0.6) ? time.random.pick(cluster.hosts) : nil
-        if cluster.scenario.hasSeparateController { time.after(begin, upgradeController) }
+        if isSeparate { time.after(begin, upgradeController) }
         for host in cluster.hosts {
             time.after(stop + (host === forgotten ? time.duration(1_000, 4_000) : 0)) { [self] in upgrade(host) }
         }

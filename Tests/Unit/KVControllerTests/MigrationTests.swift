@@ -88,7 +88,7 @@ import Testing
         try await cluster.run { await $0.controller.health().verdict == .ok }
     }
 
-    @Test func `removing a lost node lets half of the nodes migrate`() async throws {
+    @Test func `an empty node under the name of a lost one completes the majority`() async throws {
         var cluster = try await old(four)
         // Every partition keeps a quorum on the first two nodes.
         var store = ControllerStore(backend: cluster.backend)
@@ -101,8 +101,9 @@ import Testing
         try await cluster.restartController()
         try cluster.stop("worker3", "worker4")
         try upgrade("worker1", "worker2", in: &cluster)
-        try await expectWaiting(&cluster, because: "kv remove NODE")
-        try await cluster.controller.remove("worker4")
+        try await expectWaiting(&cluster, because: "with an empty data directory")
+        try cluster.change("worker4") { $0.empty(incarnation: 99) }
+        try upgrade("worker4", in: &cluster)
         try await cluster.run { try await $0.map().level == ClusterLevel.oldestRunning }
     }
 

@@ -31,12 +31,10 @@ struct UpgradeStatus {
                 + "start them with this release"
         }
         let missing: [String] = nodeNamesBelowLevel(ClusterLevel.oldestRunning)
-        // A node that is being removed does not count, so that lost nodes cannot block the migration permanently.
-        let staying: [NodeRecord] = view.state.members.filter { !$0.isRemoving || !missing.contains($0.name) }
-        let hasMajority: Bool = 2 * staying.count { !missing.contains($0.name) } > staying.count
+        let hasMajority: Bool = 2 * missing.count < view.state.members.count
         if missing.isEmpty || hasMajority && view.now - view.startedAt >= timeout { return nil }
-        return "there is no heartbeat from \(missing.joined(separator: ", ")). Start each node with this release, or "
-            + "run kv remove NODE if it is permanently down"
+        return "there is no heartbeat from \(missing.joined(separator: ", ")). Start each node with this release, "
+            + "with an empty data directory if its own is lost"
     }
 
     /// Notes about the next step of an unfinished upgrade. They are not listed among the reasons for the cluster's
