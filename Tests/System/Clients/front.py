@@ -9,7 +9,7 @@ import socket
 import ssl
 
 from harness.ports import free_port
-from harness.relay import Relay, loop, race
+from harness.relay import LOOP, Relay, race
 
 _PROBLEM = {
     "type": "urn:kv:problem:electing",
@@ -58,7 +58,7 @@ class Front(Relay):
         self.plain_connections += await self._first_byte(client) not in (_TLS_HANDSHAKE, b"")
         with contextlib.ExitStack() as stack:
             requests = asyncio.StreamReader()
-            to_client, _ = await loop().connect_accepted_socket(
+            to_client, _ = await LOOP.connect_accepted_socket(
                 lambda: asyncio.StreamReaderProtocol(requests), client, ssl=self._tls
             )
             stack.callback(to_client.abort)

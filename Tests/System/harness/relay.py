@@ -2,34 +2,31 @@
 
 import asyncio
 import contextlib
-import functools
 import socket
 import threading
 
 from .ports import free_address
 
 CHUNK_BYTES = 64 << 10
-
-
-@functools.cache
-def loop():
-    """All relays share one thread. It starts late, because a process with threads cannot enter namespaces."""
-    shared = asyncio.new_event_loop()
-    threading.Thread(target=shared.run_forever, daemon=True).start()
-    return shared
+LOOP = asyncio.new_event_loop()
+_thread, _starting = threading.Thread(target=LOOP.run_forever, daemon=True), threading.Lock()
 
 
 def call(coroutine):
-    """Runs a coroutine on the relays' thread, and waits for its result."""
-    return asyncio.run_coroutine_threadsafe(coroutine, loop()).result()
+    """Runs a coroutine on the thread that all relays share, and waits for its result."""
+    # The thread starts late, because a process with threads cannot enter namespaces.
+    with _starting:
+        if not _thread.is_alive():
+            _thread.start()
+    return asyncio.run_coroutine_threadsafe(coroutine, LOOP).result()
 
 
 async def receive(source):
-    return await loop().sock_recv(source, CHUNK_BYTES)
+    return await LOOP.sock_recv(source, CHUNK_BYTES)
 
 
 async def send(sink, data):
-    await loop().sock_sendall(sink, data)
+    await LOOP.sock_sendall(sink, data)
 
 
 async def cancel(*tasks):
@@ -88,7 +85,7 @@ class Relay:
     async def serve(self, client):
         with socket.socket() as server:
             server.setblocking(False)
-            await loop().sock_connect(server, self.destination())
+            await LOOP.sock_connect(server, self.destination())
             for end in (client, server):
                 end.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             await self.forward(client, server)
@@ -105,7 +102,7 @@ class Relay:
 
     async def _accept(self):
         while True:
-            client, _ = await loop().sock_accept(self.listener)
+            client, _ = await LOOP.sock_accept(self.listener)
             self.connections += 1
             task = asyncio.create_task(self._session(client))
             self._sessions.add(task)
