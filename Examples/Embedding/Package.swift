@@ -6,7 +6,7 @@ let store: Target.Dependency = .product(name: "KVStore", package: "kvstore")
 let package = Package(
     name: "Embedding",
     dependencies: [
-        // In your own package: .package(url: "https://.../kvstore", from: "0.4.0", traits: ["LMDB"])
+        // In your own package: .package(url: "https://.../kvstore", from: "0.6.0", traits: ["LMDB"])
         // Naming the traits that you use leaves out the others: here SQLite, Redis and Lua.
         .package(name: "kvstore", path: "../..", traits: ["LMDB"]),
         .package(url: "https://github.com/hummingbird-project/hummingbird", from: "2.28.1"),

@@ -166,7 +166,9 @@ class Chart(unittest.TestCase):
             self.render({"orders": {"nameOverride": "orders"}}, "--is-upgrade", chart=aliased),
         ):
             self.assertEqual(resources["StatefulSet", "orders"]["spec"]["selector"]["matchLabels"], released)
-            self.assertEqual(resources["Service", "orders-nodes"]["spec"]["selector"], released | {"kvstore/name": "orders"})
+            self.assertEqual(
+                resources["Service", "orders-nodes"]["spec"]["selector"], released | {"kvstore/name": "orders"}
+            )
 
     def test_a_rendering_does_not_guess_the_selectors_of_several_stores(self):
         names = ("orders", "sessions")
@@ -192,7 +194,9 @@ class Chart(unittest.TestCase):
 
     def test_rendered_stores_that_share_a_selector_have_separate_services(self):
         names = ("orders", "sessions")
-        values = {name: RENDERED | {"nameOverride": name, "ownSelector": own} for name, own in zip(names, (False, "services"))}
+        values = {
+            name: RENDERED | {"nameOverride": name, "ownSelector": own} for name, own in zip(names, (False, "services"))
+        }
         resources = self.render(values, chart=self.parent(*names))
         sets = {name: resources["StatefulSet", name]["spec"] for name in names}
         for name in names:
