@@ -195,7 +195,8 @@ class Chart(unittest.TestCase):
     def test_rendered_stores_that_share_a_selector_have_separate_services(self):
         names = ("orders", "sessions")
         values = {
-            name: RENDERED | {"nameOverride": name, "ownSelector": own} for name, own in zip(names, (False, "services"))
+            name: RENDERED | {"nameOverride": name, "ownSelector": own}
+            for name, own in zip(names, (False, "services"), strict=True)
         }
         resources = self.render(values, chart=self.parent(*names))
         sets = {name: resources["StatefulSet", name]["spec"] for name in names}
