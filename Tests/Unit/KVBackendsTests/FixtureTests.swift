@@ -44,9 +44,9 @@ import Testing
     /// The released backends. Plugins have their own formats.
     private static let testedBackends = TestedBackend.durable.filter { $0.library == nil }
 
-    /// format-2: lmdb keeps its metadata in front of the records, and sqlite its records in a rowid table.
+    /// In format-2, sqlite keeps its records in a rowid table. No release wrote lmdb's format 1.
     private static var formats: [(format: String, type: String)] {
-        testedBackends.map { ("format-1", $0.factory.type) }
+        testedBackends.map(\.factory.type).filter { $0 != "lmdb" }.map { ("format-1", $0) }
             + testedBackends.map(\.factory.type).filter { $0 != "file" }.map { ("format-2", $0) }
     }
 
@@ -55,10 +55,10 @@ import Testing
         try read(format: format, type: type, options: [:])
     }
 
-    @Test("a format 1 lmdb directory with a full map is migrated to the current format")
+    @Test("an lmdb directory that is larger than its configured map opens")
     func fullMap() throws {
         guard TestedBackend.named("lmdb") != nil else { return }
-        try read(format: "format-1", type: "lmdb", options: ["map_bytes": .integer(64 << 10)])
+        try read(format: "format-2", type: "lmdb", options: ["map_bytes": .integer(64 << 10)])
     }
 
     private func read(format: String, type: String, options: [String: OptionValue]) throws {
