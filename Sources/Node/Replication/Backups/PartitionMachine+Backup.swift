@@ -1,4 +1,3 @@
-import DequeModule
 public import KVProtocols
 
 /// The leader's part in saving and restoring snapshots.

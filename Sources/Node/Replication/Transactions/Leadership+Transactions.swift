@@ -1,4 +1,3 @@
-import DequeModule
 import KVProtocols
 
 /// A transaction is chosen together with the transaction record that lists it, and only then are its writes proposed.

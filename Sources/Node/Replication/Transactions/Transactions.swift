@@ -1,4 +1,3 @@
-import DequeModule
 import KVProtocols
 
 /// A leader's transactions: those in progress, and those left by earlier leaders. See rule 12 in
@@ -45,8 +44,8 @@ struct Transactions: Sendable {
     var unreportedKeys: Set<Key> = []
     /// For each key that a read quorum has reported so far, the newest record reported.
     var reportedRecords: [Key: Record] = [:]
-    /// The open transactions, in the order of their writes. They usually finish in that order.
-    private(set) var open: Deque<OpenTransaction> = []
+    /// The open transactions, in the order of their writes. This is a slice, because they usually finish in that order.
+    private(set) var open: ArraySlice<OpenTransaction> = []
     /// The total number of keys in `open`. It includes keys that are only read, because the next leader has to query
     /// those too.
     private var keyCount = 0
@@ -112,7 +111,9 @@ struct Transactions: Sendable {
         guard index < open.endIndex, open[index].writes.contains(sequence) else { return false }
         open[index].chosenWriteCount += 1
         guard open[index].chosenWriteCount == open[index].writes.count else { return false }
-        let entry = open.remove(at: index).entry
+        let entry = (index == open.startIndex ? open.removeFirst() : open.remove(at: index)).entry
+        // Copy the remaining transactions from time to time, because a slice keeps removed elements alive.
+        if open.count <= open.startIndex { open = ArraySlice(Array(open)) }
         keyCount -= entry.expected.count
         bytes -= entry.bytes
         return true
