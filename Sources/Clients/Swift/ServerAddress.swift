@@ -20,12 +20,14 @@ package struct ServerAddress: Hashable, Sendable, CustomStringConvertible {
         // A URL may contain commas and apostrophes, but here they are a list or a quotation that was not split.
         guard let parts = URLComponents(string: whole, encodingInvalidCharacters: false),
             let scheme = parts.scheme?.lowercased(), ["http", "https"].contains(scheme),
-            let host = parts.host, !host.isEmpty, !text.contains(where: "?#,'".contains)
+            let host = parts.host, !host.isEmpty, !text.contains(where: "?#,'".contains),
+            // A number that overflows has a range, but no value.
+            parts.rangeOfPort?.isEmpty != false || 1...65_535 ~= parts.port ?? 0
         else {
             throw StoreError(
                 .invalid,
-                "\"\(text)\" is not a valid endpoint; use one http or https URL without quotes, such as "
-                    + "http://127.0.0.1:8000")
+                "\"\(text)\" is not a valid endpoint; use one http or https URL without quotes, and a port up to "
+                    + "65535, such as http://127.0.0.1:8000")
         }
         url = scheme + whole.dropFirst(scheme.count).dropLast(whole.reversed().prefix { $0 == "/" }.count)
         self.isEncrypted = scheme == "https"
