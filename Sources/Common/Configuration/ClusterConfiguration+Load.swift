@@ -49,6 +49,6 @@ extension ClusterConfiguration {
         guard problems.problems.isEmpty, let document = draft.root.effective, let policy = draft.policy else {
             throw ConfigurationProblems(source: source, problems: problems.problems)
         }
-        return ClusterConfiguration(EffectiveSettings(node: document), policy: policy)
+        return ClusterConfiguration(EffectiveSettings(node: document), policy: policy, isOnLoopback: draft.isOnLoopback)
     }
 }

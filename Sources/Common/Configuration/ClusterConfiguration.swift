@@ -14,9 +14,10 @@ public struct ClusterConfiguration: Hashable, Sendable {
     public let controller: ControllerConfiguration?
     /// The nodes in the order of the file: at least one, with unique names.
     public let nodes: [NodeConfiguration]
+    private let isOnLoopback: Bool
 
-    init(_ document: EffectiveSettings, policy: ReplicationPolicy) {
-        (self.document, self.policy) = (document, policy)
+    init(_ document: EffectiveSettings, policy: ReplicationPolicy, isOnLoopback: Bool) {
+        (self.document, self.policy, self.isOnLoopback) = (document, policy, isOnLoopback)
         let controller: EffectiveSettings = document.object("controller")
         self.controller = controller.boolean("embedded") ? nil : ControllerConfiguration(settings: controller)
         nodes = document.objects("nodes").map(NodeConfiguration.init)
@@ -49,8 +50,9 @@ public struct ClusterConfiguration: Hashable, Sendable {
     public var allowVolatileStorage: Bool { settings.boolean("allow_volatile_storage") }
     /// Whether a second replica confirms a key's version before a read or a condition relies on it.
     public var verifyReads: Bool { settings.boolean("verify_reads") }
-    /// Whether processes without data may create a new cluster.
-    package var allowBootstrap: Bool { settings.boolean("allow_bootstrap") }
+    /// Whether processes without data may create a new cluster. The default is not part of `json`, because it would
+    /// stay true in a copy that gets the addresses of real machines.
+    package var allowBootstrap: Bool { settings["allow_bootstrap"]?.boolean ?? isOnLoopback }
     /// Whether a partition may have at most one replica in each zone.
     package var isolateZones: Bool { settings.boolean("isolate_zones") }
     /// Additional host names that clients use to reach this cluster, in lowercase and without a port.

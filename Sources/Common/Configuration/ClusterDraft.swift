@@ -32,7 +32,6 @@ struct ClusterDraft {
             node.completeNodeAddresses(scheme: scheme, &problems)
             node.completeLimits(inheriting: cluster["limits"], &problems)
         }
-        cluster["allow_bootstrap"].setDefault(.boolean(isOnLoopback))
     }
 
     private func checkEmbeddedController(_ problems: inout ProblemLog) {

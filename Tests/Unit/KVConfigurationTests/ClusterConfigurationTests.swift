@@ -60,7 +60,9 @@ import Testing
         ] as [(String?, Bool)])
     func `only a cluster on loopback is created automatically by default`(setting: String?, allows: Bool) throws {
         let changes = [("cluster.allow_insecure_network", "true")] + (setting.map { [($0, #""10.0.0.1:7000""#)] } ?? [])
-        #expect(try Fixture.load(Fixture.changed(changes)).allowBootstrap == allows)
+        let unset = try Fixture.load(Fixture.changed(changes))
+        #expect(unset.allowBootstrap == allows)
+        #expect(!unset.json.contains("allow_bootstrap"))
         let opposite = try Fixture.load(Fixture.changed(changes + [("cluster.allow_bootstrap", "\(!allows)")]))
         #expect(opposite.allowBootstrap == !allows)
         #expect(try Fixture.load(opposite.json) == opposite)
