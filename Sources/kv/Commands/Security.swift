@@ -108,11 +108,11 @@ struct Security: AsyncParsableCommand {
         @Argument(help: "The token's name: \(AccessToken.nameRequirements).") var name: String
         @Option(
             name: .customLong("permissions"),
-            help: ArgumentHelp("The token's permissions: metrics, read, write or admin.", valueName: "level"),
-            transform: AddToken.parsePermissions(from:)) var rights =
-            Grant.Rights.read
+            help: ArgumentHelp(
+                "The token's permissions: metrics, read, write or admin. The default is read.", valueName: "level"),
+            transform: AddToken.parsePermissions(from:)) var rights: Grant.Rights?
         @Option(help: "Restrict the token to keys with this prefix.") var prefix: String?
-        @Flag(help: "Revoke any existing token with this name, once the new one is printed.") var force = false
+        @Flag(help: "Replace the token with this name. Omitted options keep that token's scope.") var force = false
 
         private static func parsePermissions(from text: String) throws -> Grant.Rights {
             guard let rights = Grant.Rights(rawValue: text) else {
@@ -125,6 +125,10 @@ struct Security: AsyncParsableCommand {
             guard AccessToken.isValidName(name) else {
                 throw ValidationError("invalid token name; use \(AccessToken.nameRequirements)")
             }
+            try check(rights)
+        }
+
+        private func check(_ rights: Grant.Rights?) throws {
             guard rights != .admin || prefix == nil else {
                 throw ValidationError("--prefix cannot be used with admin tokens, which apply to the whole cluster")
             }
@@ -148,7 +152,13 @@ struct Security: AsyncParsableCommand {
                     that scope with `kv security rotate \(name)`, or add --force to replace the token
                     """)
             }
-            try await store.add(name, rights: rights, prefix: prefix, revoking: existing)
+            // A replacement must not reach more keys merely because an option was omitted.
+            let rights: Grant.Rights =
+                try rights ?? existing.first.map { try Self.parsePermissions(from: $0.rights) } ?? .read
+            try check(rights)
+            let oldPrefix: String? =
+                [.read, .write].contains(rights) ? existing.map(\.prefix).first { !$0.isEmpty } : nil
+            try await store.add(name, rights: rights, prefix: prefix ?? oldPrefix, revoking: existing)
         }
     }
 

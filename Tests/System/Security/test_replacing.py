@@ -60,13 +60,17 @@ class ReplacingTests(Case):
             self.kv("security", "add", "billing", *options, fails="add --force")
         self.assertEqual(self.scope(third), ("write", "bill/"))
         token = self.kv("security", "add", "billing", "--force")
-        self.assertEqual((self.scope(token), self.status(third, "worker1")), (("read", ""), 401))
+        self.assertEqual((self.scope(token), self.status(third, "worker1")), (("write", "bill/"), 401))
+        token = self.kv("security", "add", "billing", "--permissions", "read", "--force")
+        self.assertEqual(self.scope(token), ("read", "bill/"))
+        token = self.kv("security", "add", "billing", "--prefix", "other/", "--force")
+        self.assertEqual(self.scope(token), ("read", "other/"))
         self.assertIn("2 valid tokens", self.shell("kv security save t && kv security restore <(cat t)")[1])
 
     def test_a_token_is_revoked_only_after_its_replacement_is_delivered(self):
         self.start(nodes=1, secure=True)
         first, force = self.environment["KV_TOKEN"], "add admin --permissions admin --force"
-        self.kv("security", "add", "admin", "--force", fails="no admin token")
+        self.kv("security", "add", "admin", "--permissions", "read", "--force", fails="no admin token")
         for command in ("rotate admin", force, f"{force} --config cluster.json", "add other"):
             self.assertIn("cannot write the new token", self.shell(f"! kv security {command} >/dev/full")[1])
             self.assertEqual([token["name"] for token in self.cluster.ask("/tokens")["tokens"]], ["admin"])
