@@ -28,8 +28,18 @@ struct Upgrade: AsyncParsableCommand {
             if output.output == .json { return response.printJSON() }
             let upgrade = try client.decode(UpgradeDocument.self, from: response)
             Output.line("the cluster level is \(upgrade.level); this release supports level \(upgrade.newest)")
+            // Two releases can have the same level, and then only their versions differ.
+            let nodes: [NodeDocument] = try await client.fetchDocument("/nodes", as: NodesDocument.self).nodes
+            let releases: [String: [NodeDocument]] = Dictionary(grouping: nodes, by: \.version)
+            for (version, nodes) in releases.sorted(by: { $0.key < $1.key }) {
+                let release: String = version.isEmpty ? "no heartbeat yet" : "release \(version)"
+                Output.line(Terminal.printable("\(release): \(nodes.map(\.name).sorted().joined(separator: ", "))"))
+            }
             if upgrade.finished {
-                Output.line("no upgrade is in progress")
+                Output.line(
+                    releases.keys.count { !$0.isEmpty } > 1
+                        ? "next: kv upgrade next NODE for a node on the old release, then restart it with the new binary"
+                        : "no upgrade is in progress")
             } else if let next = upgrade.waitingFor.first {
                 let names = upgrade.waitingFor.map { Terminal.printable($0) }.joined(separator: ", ")
                 Output.line("still on the old release, or not sending heartbeats: \(names)")
@@ -37,7 +47,8 @@ struct Upgrade: AsyncParsableCommand {
                     "next: kv upgrade next \(next), then restart the node with the new binary")
             } else {
                 Output.line(
-                    "all nodes run the new release; next: kv upgrade finish (you cannot roll back afterwards)")
+                    "all nodes support level \(upgrade.newest); next: kv upgrade finish (you cannot roll back afterwards)"
+                )
             }
         }
     }
