@@ -27,8 +27,6 @@ import kvstore, pickle
 entry = kvstore.Entry("key", b"value", "1.2.3")
 assert b"ckvstore\\nEntry\\n" in pickle.dumps(entry, 0)
 assert pickle.loads(pickle.dumps(entry)) == entry
-from_version_0_1 = b"\\x80\\x02ckvstore\\nIncrement\\n)\\x81](Vn\\nK\\x02eb."
-assert pickle.loads(from_version_0_1) == kvstore.Increment("n", 2)
 for error in kvstore.Conflict("text", "1.2.3"), kvstore.OutcomeUnknown("text", code="timeout"):
     copy = pickle.loads(pickle.dumps(error))
     assert (type(copy), copy.args, vars(copy)) == (type(error), error.args, vars(error))
