@@ -125,7 +125,9 @@ class Store:
         before = len(self.load.keys), len(self.load.items)
         with Mirror(self.load, self.token, self.lab.directory / "ca.crt") as mirror, self.load:
             change()
-            eventually(lambda: "no moves in progress" in self.shell("kv moves 2>&1"), "the end of the moves", 300)
+            # Between two batches of moves, this line continues with the number of queued partitions.
+            idle = "no moves in progress"
+            eventually(lambda: idle in self.shell("kv moves 2>&1").splitlines(), "the end of the moves", 300)
             self.status()
         errors = dict(self.load.errors)
         say(f"  {len(self.load.keys) - before[0]} puts, {len(self.load.items) - before[1]} pushes, errors: {errors}")
