@@ -7,6 +7,7 @@ builder:
         - KVStoreTesting
         - KVProtocols
         - KVClient
+        - KVTransfer
         - KVServer
         - KVConformance
         - KVBackends

@@ -88,8 +88,13 @@ tarball: tested-versions build ## Build a binary archive: .build/kvstore-*.tar.g
 wheel: python-dependencies ## Build the Python client: .build/kvstore-*.whl
 	.build/python/bin/python -m pip wheel --no-index --no-build-isolation --wheel-dir .build Sources/Clients/Python
 
+.PHONY: npm-package
+npm-package: javascript-dependencies ## Build the JavaScript client: .build/kvstore-*.tgz
+	mkdir -p .build
+	npm pack --pack-destination .build
+
 .PHONY: packages
-packages: deb tarball wheel ## Build all packages
+packages: deb tarball wheel npm-package ## Build all packages
 
 .PHONY: rocksdb
 rocksdb: plugin-dependencies
@@ -182,23 +187,18 @@ no-warnings: dependencies ## Rebuild this package's modules and fail on any warn
 	.ci/build-without-warnings
 
 .PHONY: lint
-lint: python-dependencies ## Check formatting, Python types, module rules and vocabulary
+lint: python-dependencies javascript-dependencies ## Check formatting, types, module rules and vocabulary
 	swift format lint --strict --recursive --parallel $(SOURCES)
 	.ci/check-modules
 	.ci/check-comments
 	.ci/check-words
 	.ci/check-doc-names
 	.ci/check-python
+	.ci/check-javascript
 
 .PHONY: bench
-bench: dependencies ## Benchmark a local cluster against etcd and Redis
+bench: dependencies ## Benchmark a local cluster against etcd and Valkey
 	Tests/Bench/run
-
-.PHONY: bench-library
-bench-library: dependencies ## Measure restarts and calls of nodes inside a program
-	WITH_EXAMPLES=1 $(BUILD) $(RELEASE) --product kv-library-bench
-	SWIFTNIO_STRICT=1 .build/release/kv-library-bench restarts
-	.build/release/kv-library-bench calls
 
 .PHONY: profile
 profile: dependencies ## Record a new profile for release builds, and build with it
@@ -224,10 +224,6 @@ sim: release-simulator ## Run the deterministic simulator [SEEDS=0...4999] [JOBS
 sim-cluster: cluster-simulator ## Simulate whole clusters [SEEDS=0...4999] [PROFILE=swarm] [TRACE=1] [KEEP_GOING=1]
 	.build/release/kv-cluster-sim run '$(SEEDS)' $(if $(PROFILE),--profile $(PROFILE)) $(if $(TRACE),--trace) $(if $(KEEP_GOING),--keep-going)
 
-.PHONY: availability
-availability: test-dependencies ## Measure failover time and compare it with etcd's
-	Tests/System/Nemesis/availability
-
 # An earlier release's binary, by its commit. It is built once and kept.
 .build/releases/%/kv:
 	git cat-file -e '$*^{commit}' || git fetch --unshallow
@@ -248,9 +244,10 @@ api-docs: debug-build ## Build the libraries' API documentation into .build/api-
 	Tests/System/Docs/api
 
 .PHONY: format
-format: python-dependencies ## Format all Swift and Python files
+format: python-dependencies javascript-dependencies ## Format all Swift and Python files, and generate kvstore.d.ts
 	swift format --in-place --recursive --parallel $(SOURCES)
 	.ci/check-python --format
+	.ci/check-javascript --format
 
 .PHONY: clean
 clean: ## Remove build products and keep cluster data
@@ -270,7 +267,7 @@ test-dependencies:
 
 .PHONY: all-test-dependencies
 all-test-dependencies:
-	@.ci/install-dependencies plugins links schemas certificates shell packaging python s3 monitoring helm counting proxies
+	@.ci/install-dependencies plugins links schemas certificates shell packaging python javascript s3 monitoring helm counting proxies
 	@.ci/install-browser
 	@.ci/install-redis-clients
 
@@ -281,11 +278,15 @@ browser-dependencies:
 
 .PHONY: package-dependencies
 package-dependencies:
-	@.ci/install-dependencies packaging python
+	@.ci/install-dependencies packaging python javascript
 
 .PHONY: python-dependencies
 python-dependencies:
 	@.ci/install-dependencies python
+
+.PHONY: javascript-dependencies
+javascript-dependencies:
+	@.ci/install-dependencies javascript
 
 .PHONY: plugin-dependencies
 plugin-dependencies:

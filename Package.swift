@@ -15,8 +15,8 @@ let contracts: [Target] = [
 let common: [Target] = [
     module("KVJSON", in: "Common/JSON", ["KVProtocols"]),
     module("KVSystem", in: "Common/System", ["KVProtocols", "CFileSystem"]),
-    module("KVEssentials", in: "Common/Essentials", ["KVSystem", .system]),
-    module("KVDocuments", in: "Common/Documents"),
+    module("KVEssentials", in: "Common/Essentials", ["KVProtocols", "KVSystem", .system]),
+    module("KVDocuments", in: "Common/Documents", ["KVProtocols"]),
     module(
         "KVConfiguration", in: "Common/Configuration", ["KVProtocols", "KVJSON", "KVEssentials", "CAssets"],
         exclude: ["Assets"]),
@@ -60,7 +60,7 @@ let network: [Target] = [
         "KVHTTP", in: "Network/HTTP",
         [
             "KVProtocols", "KVSystem", "KVJSON", "KVDocuments", "KVSecurity", "KVLimits", "CAssets", .hummingbirdCore,
-            .httpTypes, .lifecycle, .logging, .nioCore, .nioEmbedded, .nioHTTP1, .system,
+            .httpTypes, .lifecycle, .logging, .nioCore, .nioEmbedded, .nioHTTP1, .nioPosix, .system,
         ], exclude: ["Assets"]),
 ]
 
@@ -77,12 +77,12 @@ let node: [Target] = [
         ["KVProtocols", "KVSystem", "KVReplication", "KVPeers", "KVSecurity", .logging, .nioCore, .nioPosix, .system]),
     module(
         "KVService", in: "Node/Service",
-        ["KVProtocols", "KVSystem", "KVOperations", "KVNode", "KVSecurity", "KVLimits"]),
+        ["KVProtocols", "KVSystem", "KVOperations", "KVNode", "KVSecurity", "KVLimits", .deque]),
     module(
         "KVNodeHTTP", in: "Node/HTTP",
         [
             "KVProtocols", "KVDocuments", "KVSnapshot", "KVOperations", "KVNode", "KVService", "KVHTTP", "KVSecurity",
-            "KVLimits", .hummingbirdCore, .httpTypes, .lifecycle, .logging, .nioCore,
+            "KVLimits", "KVSystem", .hummingbirdCore, .httpTypes, .lifecycle, .logging, .nioCore,
         ]),
 ]
 
@@ -110,7 +110,14 @@ let clients: [Target] = [
         [
             "KVProtocols", "KVSystem", "KVDocuments", "KVJSON", "KVSecurity", .asyncHTTPClient, .logging, .nioCore,
             .nioHTTP1, .nioPosix, .nioSSL, .system,
-        ], exclude: ["README.md"])
+        ], exclude: ["README.md"]),
+    module(
+        "KVTransfer", in: "Transfer",
+        [
+            "KVProtocols", "KVSystem", "KVEssentials", "KVJSON", "KVDocuments", "KVConfiguration", "KVSnapshot",
+            "KVSecurity", "KVStorage", "KVClient", .ifRedis("KVRedisCommands"), .deque, .nioCore, .nioPosix, .nioSSL,
+            .system,
+        ]),
 ]
 
 let controller: [Target] = [
@@ -147,7 +154,8 @@ let library: [Target] = [
         "KVStore", in: "Library/Store",
         [
             "KVProtocols", "KVSystem", "KVConfiguration", "KVSecurity", "KVLimits", "KVHTTP", "KVOperations", "KVNode",
-            "KVService", "KVNodeHTTP", "KVClient", "KVServer", .httpTypes, .lifecycle, .logging,
+            "KVService", "KVNodeHTTP", "KVClient", "KVTransfer", "KVServer", .httpTypes, .lifecycle, .logging,
+            .nioHTTP1,
         ]),
     module("KVStoreTesting", in: "Library/StoreTesting", ["KVStore", "KVClient", "KVProtocols", "KVSystem", .logging]),
 ]
@@ -168,7 +176,8 @@ let commandLine: [Target] = [
         dependencies: [
             "CArguments", "CCommit", "CWatchdog", "KVProtocols", "KVSystem", "KVEssentials", "KVDocuments",
             "KVConfiguration", "KVSnapshot", "KVBackends", "KVConformance", "KVSecurity", "KVHTTP", "KVStorage",
-            "KVReplication", "KVTransport", "KVClient", "KVServer", "KVLoad", "KVBackendBench", "KVBackendBaselines",
+            "KVReplication", "KVTransport", "KVClient", "KVTransfer", "KVServer", "KVLoad", "KVBackendBench",
+            "KVBackendBaselines",
             "CCrashReport", .ifRedis("KVRedisCommands"), .argumentParser, .asyncHTTPClient, .deque, .lifecycle,
             .logging,
             .nioCore, .nioHTTP1, .nioPosix, .nioSSL, .subprocess, .system, .unixSignals,
@@ -199,7 +208,8 @@ let testTools: [Target] = [
         [
             "KVNode", "KVController", "KVDocuments", "KVProtocols", "KVReplication", "KVStorage", "KVPeers",
             "KVTransport", "KVSimulator", "KVSimulatedStorage", "KVOperations", "KVRedisCommands", "KVRedisExecutor",
-            "KVMigration", "KVSplittingBackend", "KVLaxBackend", "KVTestSupport", .argumentParser, .logging, .nioCore,
+            "KVMigration", "KVSnapshot", "KVSplittingBackend", "KVLaxBackend", "KVTestSupport", .argumentParser,
+            .logging, .nioCore,
         ]),
     testProgram("kv-lax-server", in: "Support/LaxServer", ["KVLaxBackend", "KVServer", "KVSQLiteBackend"]),
     testProgram(
@@ -218,6 +228,7 @@ let testSuites: [Target] = [
     tests("KVProtocolsTests", ["KVProtocols"]),
     tests("KVConfigurationTests", ["KVConfiguration", "KVProtocols"]),
     tests("KVSnapshotTests", ["KVSnapshot", "KVProtocols"]),
+    tests("KVTransferTests", ["KVTransfer", "KVClient", "KVDocuments", "KVProtocols", "KVSnapshot", .nioHTTP1]),
     tests(
         "KVBackendsTests",
         [
@@ -276,7 +287,8 @@ let testSuites: [Target] = [
     tests(
         "KVStoreTests",
         [
-            "KVStore", "KVStoreTesting", "KVClient", "KVProtocols", "KVMemoryBackend", .lifecycle, .logging,
+            "KVStore", "KVStoreTesting", "KVClient", "KVTransfer", "KVProtocols", "KVMemoryBackend", .lifecycle,
+            .logging,
             .unixSignals,
         ]),
     tests("KVLoadTests", ["KVLoad", "KVMeasure", "KVProtocols", .nioCore, .nioPosix]),
@@ -286,7 +298,7 @@ let testSuites: [Target] = [
     tests(
         "KVCommandTests",
         [
-            "kv", "KVServer", "KVBackends", "KVClient", "KVConfiguration", "KVDocuments", "KVProtocols",
+            "kv", "KVServer", "KVBackends", "KVClient", "KVConfiguration", "KVDocuments", "KVProtocols", "KVTransfer",
             .argumentParser, .asyncHTTPClient, .logging, .nioCore, .nioHTTP1, .nioPosix,
         ]),
     tests(
@@ -308,6 +320,7 @@ let package = Package(
         .library(name: "KVStoreTesting", targets: ["KVStoreTesting"]),
         .library(name: "KVProtocols", targets: ["KVProtocols"]),
         .library(name: "KVClient", targets: ["KVClient"]),
+        .library(name: "KVTransfer", targets: ["KVTransfer"]),
         .library(name: "KVServer", targets: ["KVServer"]),
         .library(name: "KVConformance", targets: ["KVConformance"]),
         .library(name: "KVBackends", targets: ["KVBackends"]),
@@ -376,7 +389,6 @@ if Context.environment["WITH_EXAMPLES"] != nil {
             name: "kv-example-sessions",
             dependencies: ["KVStore", .product(name: "Hummingbird", package: "hummingbird")],
             path: "Examples/Embedding/Sources/sessions", packageAccess: false),
-        testProgram("kv-library-bench", in: "Bench/Library", ["KVStoreTesting", "KVClient", "KVProtocols"]),
     ]
 }
 

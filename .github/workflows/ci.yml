@@ -51,7 +51,8 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        job: [mutants, upgrade, nemesis, ha-faults, app-faults, redis-long, limits, kubernetes, backup-seeds, cluster-seeds-long,
+        job: [mutants, upgrade, nemesis, ha-faults, app-faults, javascript-faults, go,
+              redis-long, limits, kubernetes, backup-seeds, cluster-seeds-long,
               operator-seeds, plain-swift, outside-package, api-docs, fuzz, sessions, postgresql,
               thread-sanitizer, address-sanitizer,
               proof-0, proof-1, proof-2, proof-3, proof-4, proof-5, proof-6, proof-7, proof-8, proof-9]

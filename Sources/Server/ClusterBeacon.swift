@@ -41,7 +41,7 @@ final class ClusterBeacon: ControllerLink {
         let addresses: [String] = copyReceivers(of: heartbeat).compactMap(\.controlAddress)
         if !addresses.isEmpty, claimTurnToSend() {
             var copy: Heartbeat = heartbeat
-            (copy.audit, copy.holdings) = (nil, nil)
+            (copy.audit, copy.holdings, copy.history) = (nil, nil, nil)
             for address in addresses.shuffled().prefix(Self.maximumReceivers) {
                 let link = base.makeLink(address)
                 // The receiver is down or is not the controller, so an error is the expected result.

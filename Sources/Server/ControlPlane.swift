@@ -22,6 +22,8 @@ final class ControlPlane: Sendable {
     private let host: (any NodeHost)?
     let rolloutGate: RolloutGate
     let hostNotes: HostNotes
+    let lossWatch = LossWatch()
+    let historyCopy: HistoryCopy
     private let embeddedController = Mutex<EmbeddedController?>(nil)
 
     init(cluster: ClusterConfiguration, node: NodeConfiguration, hostNotes: HostNotes, host: (any NodeHost)?) throws {
@@ -48,7 +50,10 @@ final class ControlPlane: Sendable {
             configuredAddresses: cluster.nodes.compactMap { $0.control?.advertise.description } + savedAddresses,
             addressesByName: cluster.nodes.reduce(into: [:]) { $0[$1.name] = $1.control?.advertise.description },
             heartbeatInterval: cluster.heartbeat)
+        historyCopy = HistoryCopy { [addressBook] in addressBook.status.map?.nodes ?? [] }
     }
+
+    var status: SystemStatus { addressBook.status }
 
     /// Creates the link that sends heartbeats to the active controller.
     /// - Parameter template: the link that is copied for each controller address.
@@ -81,7 +86,7 @@ final class ControlPlane: Sendable {
         guard host?.opensPorts != false else { return [PortlessController(controller: controller)] }
         let service = EmbeddedService(
             controller, addressBook: addressBook, settings: settings,
-            localNode: NodeEndpoint(name: node.name, address: node.advertise.description),
+            localNode: NodeEndpoint(name: node.name, address: node.advertise.description), historyCopy: historyCopy,
             applyRevocations: { security.access?.applyRevocations(of: $0, isVerified: $1) },
             readinessObstacle: {
                 let status = await runningNode.status()

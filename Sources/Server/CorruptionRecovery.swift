@@ -131,6 +131,8 @@ struct CorruptionRecovery {
             canRebuild
             ? "the node rebuilds it once the other replicas are complete"
             : "no other node is known to have it, so restore a backup"
-        logger.error("the node's data is corrupt: \(consequence)", metadata: ["error": "\(reason)"])
+        logger.error(
+            "the node's data is corrupt: \(consequence)",
+            metadata: ["error": "\(reason)", ReasonCode.logField: "\(ReasonCode.backendCorrupt)"])
     }
 }

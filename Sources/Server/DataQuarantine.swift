@@ -36,7 +36,7 @@ struct DataQuarantine {
         let quarantinePath = try DataDirectory.setAside(path, files: backendFiles())
         logger.warning(
             "corrupt data quarantined, rebuilding from the other replicas; delete it when the cluster is healthy",
-            metadata: ["folder": "\(quarantinePath)"])
+            metadata: ["folder": "\(quarantinePath)", ReasonCode.logField: "\(ReasonCode.backendCorrupt)"])
     }
 
     private func deleteOldestCopies() throws {

@@ -1,4 +1,5 @@
 import FoundationEssentials
+import KVController
 import KVNode
 import KVProtocols
 import KVSecurity
@@ -41,12 +42,13 @@ extension MonitoredBackend: HeartbeatContributor {
     func fill(_ heartbeat: inout Heartbeat) {
         if let report = heartbeat.corruption { recordQuarantines(report) }
         guard let corruptionReason else { return }
-        let reported = heartbeat.health.reasons.first { $0.hasSuffix(corruptionReason) }
-        let message = reported ?? "the backend is corrupt: \(corruptionReason)"
-        if reported == nil { heartbeat.health.reasons.append(message) }
-        heartbeat.conditions = (heartbeat.conditions ?? []) + [NodeCondition(.backendCorrupt, message)]
+        let finding = HealthFinding(.backendCorrupt, "the backend is corrupt: \(corruptionReason)")
+        heartbeat.health.add(finding)
+        heartbeat.conditions = (heartbeat.conditions ?? []) + [finding]
     }
 }
+
+extension HistoryCopy: HeartbeatContributor {}
 
 extension RequestSizeLimits: HeartbeatContributor {
     func fill(_ heartbeat: inout Heartbeat) { heartbeat.limits = self }
@@ -75,7 +77,8 @@ struct CredentialReporter: HeartbeatContributor {
         heartbeat.certificateEnd = certificates.map { UInt64(max(0, $0.expiresAt.timeIntervalSince1970)) }
         heartbeat.caExpiry = certificates.map { UInt64(max(0, $0.caExpiresAt.timeIntervalSince1970)) }
         if let error = access?.reloadError {
-            heartbeat.health.reasons.append("cannot reload its tokens, so revoked tokens stay valid: \(error)")
+            heartbeat.health.add(
+                HealthFinding(.tokensStale, "cannot reload its tokens, so revoked tokens stay valid: \(error)"))
         }
     }
 }

@@ -91,10 +91,10 @@ package struct NodeAssembly: Service {
                     ])
             } catch let corruption as CorruptDataError {
                 owner.hostApplication?.reportStartDelayed(
-                    by: NodeCondition(.backendCorrupt, corruption.error.description))
+                    by: HealthFinding(.backendCorrupt, corruption.error.description))
                 try await onBlockingExecutor { try await recovery.quarantineAtStartup(corruption) }
             } catch let rebuild as CorruptionRecovery.RebuildRequired {
-                owner.hostApplication?.reportStartDelayed(by: NodeCondition(.backendCorrupt, rebuild.reason))
+                owner.hostApplication?.reportStartDelayed(by: HealthFinding(.backendCorrupt, rebuild.reason))
                 try await onBlockingExecutor { try recovery.quarantine.moveData(reason: rebuild.reason) }
             }
         }
@@ -151,7 +151,7 @@ package struct NodeAssembly: Service {
         try await CorruptDataError.wrappingErrors {
             try await StartRetry.retryWhileDiskIsFull(logger) { error in
                 owner.hostApplication?.reportStartDelayed(
-                    by: NodeCondition(.init(rawValue: "disk_full"), error.description))
+                    by: HealthFinding(.diskFull, error.description))
             } _: {
                 try await onBlockingExecutor(step)
             }
@@ -289,12 +289,15 @@ package struct NodeAssembly: Service {
                 cluster, dataDirectory: configuration.backend.path, access: security.access, audit: security.audit,
                 logger: logger),
             CredentialReporter(certificates: security.certificates, access: security.access),
-            controlPlane.hostNotes, configuration.limits.requestSizes,
+            controlPlane.hostNotes, configuration.limits.requestSizes, controlPlane.historyCopy,
+            try AbsenceReporter(storage.directory, heartbeatInterval: cluster.heartbeat, logger: logger) {
+                controlPlane.status
+            },
         ]
         if configuration.control != nil || owner.hostApplication != nil {
             contributors.append(controlPlane.rolloutGate)
         }
-        if let host = owner.hostApplication { contributors.append(host.departure) }
+        if let host = owner.hostApplication { contributors += [host.departure, controlPlane.lossWatch] }
         let http = HTTPControllerLink(
             scheme: security.scheme, address: cluster.controlAddresses[0].description, client: client,
             certificates: security.certificates)
@@ -329,7 +332,7 @@ package struct NodeAssembly: Service {
         let service = KeyService(
             node: node, maximumWatches: maximumWatches,
             maximumResponseBytes: budget.memory.responseBytes, maximumRedisValueLength: redisValueBytes,
-            sampler: sampler, frontEndMetrics: frontEndMetrics(adding: redis.metrics), now: wallMilliseconds)
+            sampler: sampler, frontEndMetrics: frontEndMetrics(adding: redis.metrics))
         let http: NodeHTTPServer? = opensPorts ? makeHTTPServer(service, security, loops.http) : nil
         // Listeners stop in reverse order. The HTTP port must stop last, because the control port forwards key
         // operations to it.
@@ -338,7 +341,10 @@ package struct NodeAssembly: Service {
         listeners += controlPlane.attach(node, security: security, budget: budget, logger: logger)
         let checks = HostChecks(
             corruptionReason: { backend.corruptionReason }, rolloutObstacle: { controlPlane.rolloutGate.obstacle })
-        if let host = owner.hostApplication { listeners.append(host.makeListener(for: service, checks: checks)) }
+        if let host = owner.hostApplication {
+            let httpAPI = InProcessServer(service, access: security.access) { controlPlane.lossWatch.loss }
+            listeners.append(host.makeListener(for: service, checks: checks, httpAPI: httpAPI))
+        }
         let leave: @Sendable () async -> Void = {
             http?.windDown()
             await controlPlane.flush()

@@ -87,6 +87,11 @@ package struct LogLine {
         return result + "\""
     }
 
+    /// Whether a line that `text` or `json` wrote has the field.
+    package static func hasField(_ name: String, in line: Substring) -> Bool {
+        line.contains(line.hasPrefix("{") ? ",\"\(name)\":" : " \(name)=")
+    }
+
     /// The level of a line that `text` or `json` wrote; `nil` for any other line.
     package static func level(of line: some StringProtocol) -> Logger.Level? {
         if line.hasPrefix("{\"time\":\"") {

@@ -1,3 +1,4 @@
+package import KVHTTP
 package import KVProtocols
 package import KVService
 package import ServiceLifecycle
@@ -41,8 +42,8 @@ package protocol NodeHost: Sendable {
 
     /// Creates the service that handles the application's in-process calls. The node runs that service like its network
     /// listeners, and calls this method again when it restarts after a repair.
-    func makeListener(for service: KeyService, checks: HostChecks) -> any Service
+    func makeListener(for service: KeyService, checks: HostChecks, httpAPI: InProcessServer) -> any Service
 
     /// Reports why the node is not serving yet. The node keeps retrying.
-    func reportStartDelayed(by condition: NodeCondition)
+    func reportStartDelayed(by condition: HealthFinding)
 }

@@ -67,12 +67,15 @@ struct KV: AsyncParsableCommand {
         CompareWorker.runIfAsked(RawArguments.all)
         // The parent of those workers reports their crashes.
         kv_report_crashes()
+        WriteCommands.deleteExpiredUndoFiles()
         if let help = HelpOverview.text(for: Array(RawArguments.all.dropFirst())) { return Terminal.print(help) }
         var commandType: (any ParsableCommand.Type)?
         do {
             var command = try Invocation.parse(ParentWatch.startIfRequested(Array(RawArguments.all.dropFirst())))
             commandType = type(of: command)
             try RawArguments.checkEncoding(command)
+            WriteCommands.begin(command)
+            defer { WriteCommands.end() }
             if var asynchronous = command as? any AsyncParsableCommand {
                 try await asynchronous.run()
             } else {
@@ -94,6 +97,6 @@ struct KV: AsyncParsableCommand {
             exit(withError: ExitCode.validationFailure)
         }
         if !failure.message.isEmpty { Terminal.printError(RawArguments.hidingPasswords(in: failure.message)) }
-        exit(withError: ExitCode(failure.code.rawValue))
+        exit(withError: ExitCode(failure.exitStatus))
     }
 }

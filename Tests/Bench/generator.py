@@ -1,5 +1,6 @@
 """Builds and runs the load generator in native/, which drives kvstore, etcd and Redis from the same event loop."""
 
+import collections
 import functools
 import json
 import os
@@ -10,8 +11,8 @@ from typing import Any
 
 from harness.processes import output
 from harness.program import ROOT
-from machine import BenchError, cpu_seconds
-from servers import Cluster
+from machine import BenchError, cpu_seconds, thread_seconds
+from servers import Cluster, Store
 
 CLIENTS = 64
 Result = dict[str, Any]
@@ -77,23 +78,19 @@ def generate(
     return json.loads(done.stdout)
 
 
-def run(cluster, what, keys, seconds, warm_up, protocol, to_leader=False, rate=0):
-    """Like `generate`, and also waits for the backends to flush, so that the CPU time includes deferred work."""
-    cluster.await_healthy()
-    routes = cluster.routes(keys) if to_leader else b""
-    result = with_cpu_time(cluster, lambda: generate(cluster, what, keys, seconds, warm_up, protocol, routes, rate))
-    # etcd's responses do not name the leader, so `forwarded` would not reveal an election.
-    if to_leader and cluster.kind == "etcd" and cluster.routes(keys) != routes:
-        raise BenchError("etcd's leader changed during a leader-direct run; repeat it on an idle machine")
-    return result
-
-
 def with_cpu_time(cluster: Cluster, load: Callable[[], Result]) -> Result:
     """Runs `load` and adds the CPU time per operation to its result, once the backends have flushed."""
-    before = cpu_seconds(cluster.pids)
+    nodes = [node.pid for node in cluster.members] if isinstance(cluster, Store) else []
+    before, threads_before = cpu_seconds(cluster.pids), thread_seconds(nodes)
     result = load()
     result["drain_seconds"] = cluster.drain()
     used = cpu_seconds(cluster.pids) - before - result.get("handshake_server_cpu_seconds", 0)
     result["server_cpu_micros_per_operation"] = used * 1e6 / result["requests"]
     result["generator_cpu_micros_per_operation"] = result["cpu_seconds"] * 1e6 / result["requests"]
-    return result
+    by_name, busiest = collections.defaultdict(float), 0.0
+    for thread, seconds in thread_seconds(nodes).items():
+        micros = (seconds - threads_before.get(thread, 0)) * 1e6 / result["requests"]
+        # An event loop's name ends with its index in its group.
+        by_name[thread[0].partition("-#")[0]] += micros
+        busiest = max(busiest, micros)
+    return result | {"thread_cpu_micros_per_operation": by_name, "busiest_thread_cpu_micros_per_operation": busiest}

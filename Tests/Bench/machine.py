@@ -1,10 +1,14 @@
-"""What the kernel knows: processor time, memory, connections, the machine itself."""
+"""What the kernel knows: processor time, memory, the machine itself."""
 
+import contextlib
 import os
+import pathlib
 import platform
 import shutil
 import subprocess
+import threading
 import time
+from collections.abc import Iterable
 
 from harness.program import ROOT
 
@@ -30,6 +34,18 @@ def cpu_seconds(pids):
     return sum(time.clock_gettime(~pid << 3 | 2) for pid in pids)
 
 
+def thread_seconds(pids: Iterable[int]) -> dict[tuple[str, int], float]:
+    """The CPU time of each thread of the processes, by its name and ID."""
+    found = {}
+    for pid in pids:
+        for task in pathlib.Path(f"/proc/{pid}/task").iterdir():
+            # A pool's thread can exit at any time.
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+                nanoseconds = int((task / "schedstat").read_text().split()[0])
+                found[(task / "comm").read_text().strip(), int(task.name)] = nanoseconds / 1e9
+    return found
+
+
 def memory(pid):
     """Resident bytes of a process: `anon` is its own, `file` is mapped and can be dropped by the kernel."""
     found = {}
@@ -41,27 +57,33 @@ def memory(pid):
     return {"resident": found["VmRSS"], "anon": found["RssAnon"], "file": found["RssFile"], "peak": found["VmHWM"]}
 
 
-def connections(pid, ports):
-    """Established TCP connections of one process to each of the ports of this machine."""
-    sockets = set()
-    for name in os.listdir(f"/proc/{pid}/fd"):
-        try:
-            target = os.readlink(f"/proc/{pid}/fd/{name}")
-        except FileNotFoundError:
-            continue
-        if target.startswith("socket:["):
-            sockets.add(target[8:-1])
-    counts = dict.fromkeys(ports, 0)
-    with open("/proc/net/tcp") as file:
-        next(file)
-        for line in file:
-            fields = line.split()
-            port = int(fields[2].rpartition(":")[2], 16)
-            if fields[3] == "01" and port in counts and fields[9] in sockets:
-                counts[port] += 1
-                # The kernel can list a socket twice if others are opened between two reads of the table.
-                sockets.remove(fields[9])
-    return counts
+class PeakMemory(threading.Thread):
+    """Samples the private memory of processes while it is entered, and keeps the largest number of bytes by PID."""
+
+    INTERVAL = 0.1
+
+    def __init__(self, pids: Iterable[int]) -> None:
+        super().__init__()
+        self.peaks, self.is_over = dict.fromkeys(pids, 0), threading.Event()
+
+    def sample(self) -> None:
+        for pid, peak in self.peaks.items():
+            # A process that has exited keeps its peak. Its owner checks the exit status.
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError, KeyError):
+                self.peaks[pid] = max(peak, memory(pid)["anon"])
+
+    def run(self) -> None:
+        while not self.is_over.wait(self.INTERVAL):
+            self.sample()
+        self.sample()
+
+    def __enter__(self) -> dict[int, int]:
+        self.start()
+        return self.peaks
+
+    def __exit__(self, *_: object) -> None:
+        self.is_over.set()
+        self.join()
 
 
 def folder_bytes(path):

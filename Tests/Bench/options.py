@@ -23,9 +23,9 @@ def some_of(parser, flag, choices):
     parser.add_argument(flag, nargs="+", choices=list(choices), default=list(choices), help="(all)")
 
 
-def backend(parser, choices=BACKENDS):
-    parser.add_argument("--backend", choices=choices, default="lmdb", help="(%(default)s)")
+def backend(parser):
+    parser.add_argument("--backend", choices=BACKENDS, default="lmdb", help="(%(default)s)")
 
 
-def folder(parser, default=BUILD):
-    parser.add_argument("--folder", default=default, help="the parent of the data directories (%(default)s)")
+def folder(parser):
+    parser.add_argument("--folder", default=BUILD, help="the parent of the data directories (%(default)s)")

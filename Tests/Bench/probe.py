@@ -1,13 +1,11 @@
 """The failover probe: injects a fault, and times how long clients or the cluster take to recover from it."""
 
 import itertools
-import random
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, closing
+from contextlib import closing
 
-from harness.http import Connection, Lost, NotSent
 from harness.waiting import await_none, problem_of
 
 
@@ -25,13 +23,6 @@ class Client:
                 (self.successes if has_succeeded else self.failures).append((time.monotonic(), detail))
                 if done.is_set():
                     return
-
-    def has_succeeded_since(self, moment):
-        return bool(self.successes) and self.successes[-1][0] > moment
-
-    def forget(self):
-        """Limits the memory of a long run."""
-        self.successes, self.failures = [], []
 
 
 def longest_gap(clients, begin, end):
@@ -74,25 +65,3 @@ class Probe:
         if problem:
             raise TimeoutError(f"{self.cluster.name}: waited {patience} s for {what}: {problem}")
         return time.monotonic() - self.began
-
-
-def http_requests(cluster, kind, key, members, timeout, pause, rng=random, tells_timeout=False):
-    """Gets or puts of one key, for a `Client`. The detail is the leader after a success, and otherwise the reason.
-
-    A failure moves the client to another of `members`, if there is one. `pause(has_succeeded)` gives the seconds until
-    the next request. With `tells_timeout`, the server also gives up after `timeout` seconds."""
-    request = cluster.request(kind, key, round(timeout * 1_000) if tells_timeout else None)
-    with ExitStack() as stack:
-        connections = {name: stack.enter_context(closing(Connection(cluster.http[name], timeout))) for name in members}
-        target = rng.choice(members)
-        while True:
-            try:
-                status, headers, body = connections[target].ask(*request)
-            except (NotSent, Lost) as error:
-                status = "timeout" if isinstance(error.__cause__, TimeoutError) else type(error).__name__
-            has_succeeded = status in (200, 201)
-            yield has_succeeded, cluster.decided_by(headers, body) if has_succeeded else str(status)
-            if not has_succeeded:
-                target = rng.choice([name for name in members if name != target] or members)
-            if seconds := pause(has_succeeded):
-                time.sleep(seconds)

@@ -7,6 +7,7 @@ import secrets
 import ssl
 import subprocess
 from collections.abc import Iterator
+from typing import Any
 
 from etcd import Etcd
 from harness import cluster
@@ -35,16 +36,16 @@ def access(credentials: Credentials | None) -> Iterator[None]:
 def check_requires_token(servers: Cluster) -> None:
     """A cluster that ignored tokens would have an unfair advantage."""
     with access(servers.credentials._replace(authorization="")):
-        status, _, body = request((LOOPBACK, servers.ports[0]), *servers.request("get", key_name(0), 0))
+        status, _, body = request((LOOPBACK, servers.ports[0]), *servers.get_request(key_name(0)))
     # etcd reports a missing token as an invalid argument.
     if status != 401 and b"user name is empty" not in body:
         raise BenchError(f"{servers.name} responded to a request without a token with status {status}")
 
 
 class SecuredStore(Store):
-    def __init__(self, folder: str, backend: str, binary: str | None) -> None:
+    def __init__(self, folder: str, backend: str, **options: Any) -> None:
         security = f"{folder}/security"
-        super().__init__(folder, backend, settings={"security_folder": security}, binary=binary)
+        super().__init__(folder, backend, settings={"security_folder": security}, **options)
         self.cluster.command("security", "init")
         token = pathlib.Path(security, "admin.token").read_text().strip()
         self.credentials = Credentials(f"{security}/ca.crt", f"Bearer {token}")
@@ -71,9 +72,10 @@ class SecuredEtcd(Etcd):
             options = files | {f"peer-{option}": value for option, value in peer.items()}
             self.configure(server, options | {"auth-token": "simple", "auth-token-ttl": TOKEN_SECONDS})
         usage = subprocess.run([executable, "--help"], capture_output=True, text=True)
-        self.has_separate_http = SEPARATE_HTTP in usage.stdout + usage.stderr
-        if self.has_separate_http:
+        if SEPARATE_HTTP in usage.stdout + usage.stderr:
             self.separate_http()
+        else:
+            print(f"This etcd lacks --{SEPARATE_HTTP}, which slows its gRPC over TLS. Pass a newer one with --etcd.")
 
     def separate_http(self) -> None:
         """On a TLS port that also serves JSON, etcd runs gRPC through Go's slower general HTTP/2 server."""

@@ -3,8 +3,6 @@
 import binascii
 import contextlib
 import functools
-import itertools
-import json
 import os
 import random
 import re
@@ -14,8 +12,8 @@ import time
 import urllib.parse
 from typing import NamedTuple
 
-from harness import cluster, configuration, processes
-from harness.http import JSON, Connection, request
+from harness import cluster, processes
+from harness.http import Connection, request
 from harness.ports import LOOPBACK
 from harness.program import executable
 from harness.waiting import await_ready
@@ -51,13 +49,13 @@ class Cluster:
     """What all contestants share. `ports` are where clients ask; `servers` are all processes, `members` those that
     store data, in the order of `ports`."""
 
-    name = kind = durability = ""
+    name = ""
     batch = 1
     credentials = None
 
     def __init__(self, folder):
         self.folder = folder
-        os.makedirs(folder)
+        os.makedirs(folder, exist_ok=True)
         self.servers, self.members, self.ports = [], [], []
 
     @property
@@ -104,11 +102,11 @@ class Cluster:
         return time.monotonic() - began
 
     def await_healthy(self, patience=120, problem=None):
-        """Until every member serves and every key has all its replicas in step; or until there is no other `problem`."""
+        """Waits until every member serves and all replicas are in sync, or until `problem` finds none."""
         await_ready(self.servers, problem or self.find_problem, patience)
 
-    def load(self, count, value_bytes=100):
-        """Puts keys 0 to count - 1 in batches, through all members, and checks that each was accepted."""
+    def load(self, count, value_bytes=100, name=key_name):
+        """Puts the keys name(0) to name(count - 1) in batches, through all members. Fails if one is rejected."""
         batch = max(1, min(self.batch, (1 << 20) // value_bytes))
         batches = iter(range(0, count, batch))
         lock, problems = threading.Lock(), []
@@ -121,7 +119,7 @@ class Cluster:
                         first = next(batches, None)
                     if first is None:
                         break
-                    self.put_batch(client, range(first, min(first + batch, count)), value_bytes)
+                    self.put_batch(client, [name(n) for n in range(first, min(first + batch, count))], value_bytes)
             except OSError as error:
                 problems.append(error)
             finally:
@@ -135,39 +133,25 @@ class Cluster:
         if problems:
             raise BenchError(f"{self.name}: loading keys failed: {problems[0]}")
 
-    def verify(self, count, samples=50):
-        """Reads a few keys through every member: each must have a value of 100 bytes."""
-        for port in self.ports:
-            client = Connection((LOOPBACK, port))
-            for _ in range(samples):
-                number = random.randrange(count)
-                length = len(self.get(client, number))
-                if length != 100:
-                    raise BenchError(f"{self.name}: {key_name(number)} has {length} bytes instead of 100")
-            client.close()
-
 
 class Store(Cluster):
-    """This store, on the harness's `Cluster` or the subclass `cluster_type`, which gets the remaining options.
+    """This store, on the harness's `Cluster` or the subclass `cluster_type`, which gets the remaining options."""
 
-    The backend "mixed" gives the nodes different backends."""
-
-    kind, batch = "kv", 1_000
-    protocols = ("http",)
-    durability = (
-        "a put is answered when 2 of 3 replicas have it in their journals, synced with fdatasync; "
-        "a get asks the leader, which confirms with a majority that it still leads")
+    batch = 1_000
 
     def __init__(
-        self, folder, backend="lmdb", nodes=3, partitions=64, settings=None, limits=None, binary=None,
-        cluster_type=cluster.Cluster, **options):
+        self,
+        folder,
+        backend="lmdb",
+        nodes=3,
+        partitions=64,
+        settings=None,
+        binary=None,
+        cluster_type=cluster.Cluster,
+        **options,
+    ):
         super().__init__(folder)
         self.name = backend
-        if backend == "mixed":
-            names = (cluster.CONTROLLER, *configuration.node_names(nodes))
-            backend = dict(zip(names, itertools.cycle(("lmdb", "file", "sqlite"))))
-        if limits:
-            options["extra"] = lambda name: {} if name == cluster.CONTROLLER else {"limits": limits}
         settings = {"name": "bench", "partitions": partitions} | (settings or {})
         self.cluster = cluster_type(binary or kv_binary(), folder, nodes, backend, settings, **options)
         self.ask, self.data, self.kill = self.cluster.ask, self.cluster.data, self.cluster.kill
@@ -206,45 +190,12 @@ class Store(Cluster):
             raise BenchError(f"port {port} has no {name} in its metrics")
         return int(found[1])
 
-    def put_batch(self, client, numbers, value_bytes):
-        refused = self.try_batch(client, numbers, value_bytes)
-        if refused:
-            raise BenchError(f"batch: {len(refused)} of {len(numbers)} not accepted: {refused[0][1]}")
+    def put_batch(self, client, keys, value_bytes):
+        operations = [{"op": "put", "key": key, "value": random_value(value_bytes)} for key in keys]
+        results = client.json("POST", "/batch", {"operations": operations})["results"]
+        if failed := [result for result in results if result["status"] != 200]:
+            raise BenchError(f"batch: {len(failed)} of {len(keys)} not accepted: {failed[0]}")
 
-    def try_batch(self, client, numbers, value_bytes):
-        """The numbers whose keys were not put, each with what was answered."""
-        operations = ",".join(
-            f'{{"op":"put","key":"{key_name(number)}","value":"{random_value(value_bytes)}"}}' for number in numbers)
-        status, _, answer = client.ask("POST", "/batch", JSON, f'{{"operations":[{operations}]}}'.encode())
-        if status == 200 and answer.count(b'"status":200') == len(numbers):
-            return []
-        if status != 200:
-            raise BenchError(f"batch: status {status}: {answer[:300]!r}")
-        results = json.loads(answer)["results"]
-        return [pair for pair in zip(numbers, results, strict=True) if pair[1]["status"] != 200]
-
-    def get(self, client, number):
-        return client.json("GET", f"/kv/{key_name(number)}")["value"]
-
-    def leader(self):
-        """The member that leads most partitions, and keys that it leads, each of another partition."""
-        partitions = self.ask("/partitions")["partitions"]
-        leaders = [partition["leader"] for partition in partitions]
-        index = max(range(len(self.members)), key=lambda n: (leaders.count(self.members[n].name), random.random()))
-        keys, seen = [], set()
-        for number in random.sample(range(1_000), 1_000):
-            place = self.ask(f"/map?key={key_name(number)}")
-            if place["leader"] == self.members[index].name and place["partition"] not in seen:
-                seen.add(place["partition"])
-                keys.append(number)
-                if len(keys) == 4:
-                    return index, keys
-        raise BenchError(f"{self.members[index].name} leads too few partitions")
-
-    def request(self, kind, key, timeout_ms):
-        """The arguments of `Connection.ask` for one get or put."""
-        path = f"/kv/{key}" + (f"?timeout={timeout_ms}" if timeout_ms else "")
-        return ("GET", path) if kind == "get" else ("PUT", path, {"Content-Type": "application/octet-stream"}, b"v" * 100)
-
-    def decided_by(self, headers, body):
-        return headers.get("kv-leader")
+    def get_request(self, key):
+        """The arguments of `Connection.ask` for one get."""
+        return "GET", f"/kv/{key}"

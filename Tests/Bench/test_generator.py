@@ -1,7 +1,8 @@
-"""Tests of the native load generator and the relay, against scripted servers on the loopback interface."""
+"""Tests of the native load generator, against scripted servers on the loopback interface."""
 
 import concurrent.futures
 import contextlib
+import itertools
 import json
 import os
 import pathlib
@@ -18,7 +19,6 @@ sys.path.append(str(pathlib.Path(__file__).resolve().parents[1] / "System"))
 
 import generator
 import machine
-import relay
 from harness import resp
 from harness.ports import LOOPBACK
 from harness.processes import output
@@ -89,8 +89,8 @@ def chunk(content: bytes) -> bytes:
     return b"%x\r\n%s\r\n" % (len(content), content)
 
 
-def response(content: bytes, media_type: bytes = b"application/x-ndjson") -> bytes:
-    return b"HTTP/1.1 200 OK\r\nContent-Type: %s\r\nContent-Length: %d\r\n\r\n%s" % (media_type, len(content), content)
+def response(content: bytes) -> bytes:
+    return b"HTTP/1.1 200 OK\r\nContent-Length: %d\r\n\r\n%s" % (len(content), content)
 
 
 class RespTests(unittest.TestCase):
@@ -98,7 +98,6 @@ class RespTests(unittest.TestCase):
         for protocol, what, names, wait, replies in (
             ("resp", "get", [b"GET"] * 3, None, VALUE * 3),
             ("resp", "put", [b"SET"] * 3, None, OK * 3),
-            ("resp-wait", "put", [b"SET"] * 3, ("WAIT", 1, 0), OK * 3 + b":1\r\n"),
             ("resp-waitaof", "put", [b"SET"] * 3, ("WAITAOF", 1, 1, 0), OK * 3 + b"*2\r\n:1\r\n:2\r\n"),
         ):
             with self.subTest(protocol), generating(protocol, what, 2, clients=1, depth=3) as ([peer], result):
@@ -116,8 +115,7 @@ class RespTests(unittest.TestCase):
             ("resp", "get", VALUE + b"$-1\r\n", "length -1"),
             ("resp", "get", VALUE + b"$2\r\nab\r\n", "length 2"),
             ("resp", "get", VALUE + b"$3\r\nabcd\r\n", "unexpected reply"),
-            ("resp-wait", "put", OK * 2 + b":0\r\n", "without a replica"),
-            ("resp-wait", "put", OK * 2 + b"-ERR unknown command\r\n", "unknown command"),
+            ("resp-waitaof", "put", OK * 2 + b"-ERR unknown command\r\n", "unknown command"),
             ("resp-waitaof", "put", OK * 2 + b"*2\r\n:0\r\n:2\r\n", "without a local sync"),
             ("resp-waitaof", "put", OK * 2 + b"*2\r\n:1\r\n:0\r\n", "without a replica"),
         ):
@@ -125,6 +123,16 @@ class RespTests(unittest.TestCase):
                 peer.command()
                 peer.send(replies)
                 self.assertRaisesRegex(BenchError, message, result)
+
+
+class HttpTests(unittest.TestCase):
+    def test_only_the_general_protocol_sends_the_header_that_the_fast_path_declines(self) -> None:
+        for protocol, what in itertools.product(("http", "http-general"), ("get", "put")):
+            with self.subTest((protocol, what)), generating(protocol, what, 1, clients=1) as ([peer], result):
+                target, _ = peer.request()
+                self.assertEqual("Proxy-Connection: keep-alive" in peer.fields, protocol == "http-general")
+                peer.send(response(b'{"key":"%s","acks":2,"value":"abc"}' % target.partition("/kv/")[2].encode()))
+                self.assertEqual(result()["requests"], 1)
 
 
 class BatchTests(unittest.TestCase):
@@ -142,13 +150,6 @@ class BatchTests(unittest.TestCase):
             first.send(response(results(body["operations"], 0, 1)))
             second.send(response(b'{"key":"%s","acks":2}' % target.removeprefix("PUT /kv/").encode()))
             self.assertEqual(result()["requests"], 7)
-
-    def test_unstreamed_results_are_in_request_order(self) -> None:
-        with generating("http-batch-unstreamed", "get", 2, clients=2) as ([peer, _], result):
-            target, body = peer.request()
-            self.assertNotIn("stream", target)
-            peer.send(response(results(body["operations"], 0, 1, index=None).strip(), b"application/json"))
-            self.assertEqual(result()["requests"], 2)
 
     def test_wrong_result_fails_the_run(self) -> None:
         for what, indices, changes, message in (
@@ -198,50 +199,6 @@ class TlsTests(unittest.TestCase):
             with generating("http", "get", 1, tls, clients=1) as ([peer], result):
                 self.assertRaises(OSError, peer.request)
                 self.assertRaisesRegex(BenchError, "certificate verify failed", result)
-
-
-class RelayTests(unittest.TestCase):
-    def setUp(self) -> None:
-        self.listener = self.enterContext(socket.create_server((LOOPBACK, 0)))
-        self.listener.settimeout(PATIENCE)
-        self.relay = relay.Relay(f"{self.enterContext(tempfile.TemporaryDirectory())}/relay", count=1)
-        self.enterContext(self.relay.running([self.listener.getsockname()]))
-
-    def connect(self, address: relay.Address) -> relay.Pair:
-        near = self.enterContext(socket.create_connection(address, PATIENCE))
-        far = self.enterContext(self.listener.accept()[0])
-        far.settimeout(PATIENCE)
-        return near, far
-
-    def test_no_round_trip_is_shorter_than_the_delay(self) -> None:
-        pair = self.connect(self.relay.addresses[0])
-        self.assertGreaterEqual(min(relay.round_trip_micros(*pair) for _ in range(20)), relay.ROUND_TRIP_MICROS)
-        self.assertIn("added_round_trip_micros", self.relay.observe(lambda: {"requests": 1}))
-
-    def test_a_stream_beyond_the_queue_limit_arrives_intact_before_its_end(self) -> None:
-        near, far = self.connect(self.relay.addresses[0])
-        data = os.urandom(24 << 20)
-
-        def send() -> None:
-            near.sendall(data)
-            near.shutdown(socket.SHUT_WR)
-
-        with concurrent.futures.ThreadPoolExecutor(1) as pool, far.makefile("rb") as stream:
-            sent = pool.submit(send)
-            # Lets the queue fill up. The other connections must not wait for this one.
-            for _ in range(50):
-                self.relay.added_micros()
-            self.assertTrue(stream.read() == data)
-            sent.result()
-        far.sendall(b".")
-        far.close()
-        self.assertEqual((near.recv(2), near.recv(1)), (b".", b""))
-
-    def test_a_direct_connection_to_a_peer_fails_the_run(self) -> None:
-        self.connect(self.relay.addresses[0])
-        self.relay.check_used_by([os.getpid()])
-        self.connect(self.listener.getsockname())
-        self.assertRaisesRegex(BenchError, "without the relay", self.relay.check_used_by, [os.getpid()])
 
 
 if __name__ == "__main__":

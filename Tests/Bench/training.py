@@ -1,6 +1,7 @@
 """The loads of the profile scenario that the native generator cannot send."""
 
 import contextlib
+import pathlib
 import threading
 import time
 import urllib.request
@@ -89,12 +90,26 @@ def coordinate(store: Store, seconds: float) -> None:
             end = time.monotonic() + seconds
             while time.monotonic() < end:
                 watchers(coordination_client.WAVE)
-    for load, key, count in (("list", key_name(0)[:-1], 10), ("list", key_name(0)[:-3], 1_000), ("lock", "lock", 20)):
+    store.load(10, name="{{tag}}/{}".format)
+    listings = [("list", key_name(0)[:-1], 10), ("list", "{tag}/", 10), ("list", key_name(0)[:-3], 1_000)]
+    for load, key, count in (*listings, ("lock", "lock", 20)):
         coordination_client.rate("http", load, key, count, seconds / 4, store.ports)
 
 
-def back_up(store: Store) -> None:
-    output([kv_binary(), "snapshot", "save", "--url", store.cluster.url(), f"{store.folder}/backup.kvs"])
+def bulk_commands(store: Store) -> None:
+    """Leaves the keys of the benchmark as they were."""
+    snapshot, export = f"{store.folder}/backup.kvs", pathlib.Path(store.folder, "export.jsonl")
+
+    def run(*arguments: str) -> str:
+        return output([kv_binary(), "--url", store.cluster.url(store.members[0].name), *arguments])
+
+    run("ls", "bench/")
+    export.write_text(run("export", "--prefix", "bench/"))
+    run("snapshot", "save", "--prefix", "bench/", snapshot)
+    for command in (("import", str(export)), ("snapshot", "restore", snapshot)):
+        run("del", "--prefix", "bench/")
+        run(*command)
+        run("count", "bench/")
 
 
 def repair(store: Store, keys: int) -> None:

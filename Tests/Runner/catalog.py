@@ -82,6 +82,14 @@ def proof(number: int, profile: str, backend: str, links: str) -> Program:
     )
 
 
+def client_faults(client: str) -> list[str]:
+    return [
+        "for next in 0 1 2; do Tests/run connections -k waiting_reads --seed $((seed + next)); done",
+        f"{NEMESIS}/run --client {client} --seed $seed --seconds 120 --clients 6",
+        f"{NEMESIS}/locks --client {client} --seed $seed --contenders 9",
+    ]
+
+
 def backup_seeds(count: int) -> str:
     command = system("", "Backup", only="test_property.py").command(Options())
     return f"TEST_SEED=$seed TEST_BACKUP_SEEDS={count} {shlex.join(command)}"
@@ -155,6 +163,13 @@ SYSTEM = [
     system("library-imports", "Library", only="test_imports.py"),
     system("failover", "Clients", omit="test_connections.py"),
     system("python-client", "PythonClient"),
+    system("javascript-client", "JavaScriptClient"),
+    Program(
+        name="javascript-nemesis",
+        groups="system",
+        line=f"{NEMESIS}/run --client javascript --seed 13 --seconds 12 --clients 3 --pause-ms 40 --backend lmdb"
+        " --links direct --faults kill,pause",
+    ),
     system("connections", "Clients", only="test_connections.py"),
     system("proxies", "Proxies"),
     system("generated-client", "API", python="python"),
@@ -240,6 +255,15 @@ LONG = [
     long("nemesis", f"{NEMESIS}/run --self-test", f"{NEMESIS}/run --seed $seed --seconds 45 --backend all"),
     long("ha-faults", f"{NEMESIS}/run --seed $seed --seconds 90 --embedded"),
     long("app-faults", f"{NEMESIS}/bank-backups --seed $seed", f"{NEMESIS}/locks --seed $seed"),
+    long("javascript-faults", *client_faults("javascript")),
+    long(
+        "go",
+        ".ci/install-packages golang-go",
+        "Tests/run go-example",
+        "Tests/System/Clients/GoDriver/build .build/go",
+        "export GO_DRIVER=$PWD/.build/go/driver",
+        *client_faults("go"),
+    ),
     long(
         "redis-long",
         ".ci/install-redis-clients long",
@@ -264,6 +288,7 @@ LONG = [
     long("cluster-seeds-long", "make cluster-simulator", f"{SIMULATOR} run $seed...$((seed + 2999))"),
     *(proof(number, *row) for number, row in enumerate(PROOFS)),
     system("postgresql-backend", "Backends", "faults", only="long_*.py", minutes=30),
+    system("go-example", "Clients", "faults", only="long_go.py"),
     system("redis-clients", "Redis", "faults", only="long_*.py", python="redis-clients", minutes=60),
 ]
 QUICK_UNIT = [suite for target in sorted(OTHER_TARGETS) for suite in unit(target)]

@@ -95,18 +95,20 @@ public final class LMDBBackend: StorageBackend {
         defer { cursor.close() }
         // No requested record sorts below this key. Starting at `lowestKey` or later skips the metadata, which precedes
         // the records of partition 0.
-        let lowest = max(Key(unchecked: request.prefix), Key(unchecked: LMDBLayout.lowestKey))
-        let start = request.after.map { max($0, lowest) } ?? lowest
-        var found = try LMDBLayout.withKey(request.partition, start.bytes) { key throws(LMDBError) in
+        var start: [UInt8] = LMDBLayout.lowestKey
+        if start.lexicographicallyPrecedes(request.prefix) { start = request.prefix }
+        if let after = request.after?.bytes, start.lexicographicallyPrecedes(after) { start = after }
+        var found = try LMDBLayout.withKey(request.partition, start) { key throws(LMDBError) in
             try cursor.seek(atOrAfter: &key)
         }
         var entries: [ScanPage.Entry] = []
         var bytes = 0
-        while let (lmdbKey, value) = found, LMDBLayout.isKey(lmdbKey, of: request.partition) {
+        while let (lmdbKey, value) = found, LMDBLayout.isKey(lmdbKey, of: request.partition),
+            LMDBLayout.isKey(lmdbKey, withPrefix: request.prefix)
+        {
             let key = LMDBLayout.decodeKey(lmdbKey)
             // The seek truncates `start` to the maximum key length, so the cursor may begin at a key that precedes the
             // requested keys.
-            guard key.hasPrefix(request.prefix) else { break }
             if let after = request.after, key <= after {
                 found = try cursor.next()
                 continue

@@ -45,6 +45,11 @@ enum LMDBLayout {
     }
 
     @inline(__always)
+    static func isKey(_ stored: MDB_val, withPrefix prefix: [UInt8]) -> Bool {
+        stored.bytes.dropFirst(prefixLength).starts(with: prefix)
+    }
+
+    @inline(__always)
     static func decodeKey(_ stored: MDB_val) -> Key {
         // Rebase the buffer, because creating an array from a slice of raw bytes copies one byte at a time.
         Key(unchecked: Array(UnsafeRawBufferPointer(rebasing: stored.bytes[prefixLength...])))

@@ -10,11 +10,12 @@ extension SQLiteBackend {
         let logBytes = SQLiteFiles.diskUsage(of: "\(file)-wal")
         let reusableBytes = try queryNumber(.freePages) * queryNumber(.pageSize)
         try fileIdentities.requireUnchanged()
+        let isPinned: Bool = isLogPinned.load(ordering: .relaxed)
         var statistics = BackendStatistics(
             keys: try queryNumber(.recordCount), bytesOnDisk: SQLiteFiles.diskUsage(of: file) + logBytes,
-            bytesFree: try SQLiteFiles.freeBytes(at: directoryPath), details: [("log_bytes", logBytes)],
-            bytesReusable: reusableBytes,
-            notice: isLogPinned.load(ordering: .relaxed) ? pinnedLogNotice(logBytes) : "")
+            bytesFree: try SQLiteFiles.freeBytes(at: directoryPath),
+            details: [("log_bytes", logBytes), ("reusable_log_bytes", isPinned ? 0 : logBytes)],
+            bytesReusable: reusableBytes, notice: isPinned ? pinnedLogNotice(logBytes) : "")
         statistics.isKeyCountExact = true
         return statistics
     }

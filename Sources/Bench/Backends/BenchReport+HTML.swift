@@ -5,7 +5,7 @@ extension BenchReport {
     /// results.
     package var html: String {
         HTMLText.page(
-            title: "Storage backend overhead", colours: BenchReport.colours, style: BenchReport.style,
+            title: "Storage backend overhead", colours: ("", ""), style: "body{max-width:62rem}",
             body: """
                 <p>\(HTMLText.escape(BenchReport.purpose))</p>
                 \(HTMLText.facts(machine))<h2>Method</h2>
@@ -14,16 +14,6 @@ extension BenchReport {
                 \(ratioTable)\(plan.valueSizes.map(section).joined())
                 """)
     }
-
-    private static let colours = (
-        light: "--engine:#0b63c5;--base:#7a828a", dark: "--engine:#6cb6ff;--base:#9198a1"
-    )
-    private static let style = """
-        body{max-width:74rem}.plots{display:flex;flex-wrap:wrap;gap:1rem}
-        figure{margin:0;flex:1 1 26rem;max-width:36rem}figcaption{margin:.3rem 0}.engine line{stroke:var(--engine);stroke-width:2}
-        .engine circle{fill:var(--engine)}.base line{stroke:var(--base);stroke-width:2}
-        .base circle{fill:var(--back);stroke:var(--base);stroke-width:2}
-        """
 
     /// A table of the cost per operation as a multiple of the baseline's cost. It has a row for each `BenchCell` (a
     /// combination of value size, mix and number of writers), and a column for each contender that has a baseline.
@@ -56,10 +46,11 @@ extension BenchReport {
 
     private func section(_ valueBytes: Int) -> String {
         let parts = BenchMix.allCases.filter(plan.mixes.contains).map { mix in
-            let rows = cells.filter { $0.valueBytes == valueBytes && $0.mix == mix }.flatMap(rows(of:))
+            let shown: [BenchCell] = cells.filter { $0.valueBytes == valueBytes && $0.mix == mix }
+            let rows = shown.flatMap(rows(of:))
             guard !rows.isEmpty else { return "" }
             return """
-                <h3>\(mix.rawValue), values of \(valueBytes) bytes</h3><div class="plots">\(ratePlot(rows))\(latencyPlot(rows))</div>
+                <h3>\(mix.rawValue), values of \(valueBytes) bytes</h3><div class="scroll">\(chart(shown).svg)</div>
                 <details><summary>All results</summary>\(HTMLText.table(BenchReport.columns, rows.map(columnValues)))</details>
 
                 """
@@ -68,36 +59,26 @@ extension BenchReport {
             + parts.joined()
     }
 
-    private func ratePlot(_ rows: [Row]) -> String {
-        let entries = rows.map { row in
-            BenchPlot.Entry(
-                label: label(row), values: [row.rate.lowest, row.rate.median, row.rate.highest], markerIndex: 1,
-                isBaseline: isBaseline(row),
-                tooltip: "\(label(row)): \(BenchFormat.spread(row.rate, BenchFormat.number)) per second")
+    /// A row of two panels for each cell.
+    private func chart(_ cells: [BenchCell]) -> BarChart {
+        let panels: [BarChart.Panel] = cells.flatMap { cell -> [BarChart.Panel] in
+            let hint: String = "writers: \(cell.writers)"
+            let rates: [BarChart.Bar] = rows(of: cell).map { bar($0, $0.rate.median, BenchFormat.number) }
+            let latencies: [BarChart.Bar] = rows(of: cell).map {
+                bar($0, Double($0.latency.percentile(0.99)), BenchFormat.duration(nanoseconds:))
+            }
+            return [
+                BarChart.Panel(title: "Operations per second", hint: hint, bars: rates),
+                BarChart.Panel(title: "p99 latency", hint: hint, bars: latencies),
+            ]
         }
-        return BenchPlot(
-            caption: "Operations per second: median, and range over rounds (logarithmic)", entries: entries,
-            format: { BenchFormat.number($0) }
-        ).svg
+        return BarChart(
+            caption: "Backends are blue, and baselines are grey.", notes: [], panels: panels, hasMainPanel: false)
     }
 
-    private func latencyPlot(_ rows: [Row]) -> String {
-        let formatTime = { (nanoseconds: Double) in BenchFormat.duration(nanoseconds: nanoseconds) }
-        let entries = rows.map { row in
-            let latency = row.latency
-            let percentiles = [0.5, 0.99, 0.999].map { Double(latency.percentile($0)) }
-            return BenchPlot.Entry(
-                label: label(row), values: percentiles, markerIndex: 0, isBaseline: isBaseline(row),
-                tooltip:
-                    "\(label(row)): p50 \(formatTime(percentiles[0])), p99 \(formatTime(percentiles[1])), p99.9 \(formatTime(percentiles[2]))"
-            )
-        }
-        return BenchPlot(
-            caption: "Latency: p50, and a line to p99.9 (logarithmic)", entries: entries, format: formatTime
-        ).svg
+    private func bar(_ row: Row, _ value: Double, _ format: (Double) -> String) -> BarChart.Bar {
+        BarChart.Bar(
+            label: row.contender, labelSuffix: "", value: value, text: format(value),
+            isHighlighted: contenders.contains { $0.name == row.contender && $0.isBackend })
     }
-
-    private func label(_ row: Row) -> String { "\(row.contender), \(row.cell.writers)" }
-
-    private func isBaseline(_ row: Row) -> Bool { contenders.first { $0.name == row.contender }?.isBackend == false }
 }

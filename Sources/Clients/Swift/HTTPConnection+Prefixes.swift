@@ -10,7 +10,8 @@ extension HTTPConnection {
         query.append(("limit", String(listing.pageSize)))
         if !cursor.isEmpty { query.append(("cursor", cursor)) }
         return try await call(Request(.get, "/keys", query, sendsTimeout: false)) { reply throws(StoreError) in
-            let document = try reply.document(KeysDocument.self)
+            try reply.expect(200, type: Reply.jsonMediaType)
+            guard let document = KeysDocument(json: reply.response.body) else { throw reply.notFromKVServerError() }
             let page = try ListingPage(
                 keys: document.keys.map(\.key),
                 entries: listing.includesValues ? document.keys.compactMap { Entry($0) } : [],

@@ -6,17 +6,53 @@ struct HTTPConnection: StoreConnection {
     let timeout: Duration
     let transport: Transport
     let routing: RoutingState
+    let seeds: SeedRouter
+    /// Whether a call is tried once at each seed, instead of at its key's leader until the timeout.
+    let usesOnlySeeds: Bool
     private let combiner: CallCombiner
 
-    init(_ transport: Transport, _ routing: RoutingState, timeout: Duration) {
+    init(
+        _ transport: Transport, _ seeds: SeedRouter, timeout: Duration, discoversNodes: Bool = true,
+        usesOnlySeeds: Bool = false, routing: RoutingState? = nil
+    ) {
         self.transport = transport
-        self.routing = routing
+        self.routing = routing ?? RoutingState(seeds.givenAddresses, discoversNodes: discoversNodes && !usesOnlySeeds)
+        self.seeds = seeds
+        self.usesOnlySeeds = usesOnlySeeds
         self.timeout = timeout
         combiner = CallCombiner(transport)
     }
 
     /// Returns a connection with a different timeout. It has its own combiner, because combined calls share a deadline.
-    func with(timeout: Duration) -> HTTPConnection { HTTPConnection(transport, routing, timeout: timeout) }
+    func with(timeout: Duration) -> HTTPConnection { with(transport, timeout: timeout) }
+
+    func with(_ transport: Transport, timeout: Duration) -> HTTPConnection {
+        HTTPConnection(transport, seeds, timeout: timeout, usesOnlySeeds: usesOnlySeeds, routing: routing)
+    }
+
+    func send(_ request: APIRequest) async throws(StoreError) -> ServerResponse {
+        guard !usesOnlySeeds else {
+            return try await tryEachSeed(isWrite: request.isWrite) { server, limit throws(StoreError) in
+                try await exchange(request, with: server, within: limit)
+            }
+        }
+        var retryBudget = RetryBudget(within: timeout)
+        return try await retryBudget.run(isWrite: request.isWrite) { retryBudget throws(StoreError) in
+            let selected = try await selectServer(
+                request.routingKey, requiresRecentResponse: request.isWrite || retryBudget.isRetry, retryBudget)
+            var request: APIRequest = request
+            request.headers += selected.headers
+            let isImpatient: Bool = !request.isWrite && selected.reservesFailoverTime
+            do throws(StoreError) {
+                return try await exchange(
+                    request, with: SeedServer(index: 0, address: selected.address),
+                    within: isImpatient ? timeout / 3 : retryBudget.remaining)
+            } catch {
+                recordServerFailure(error, at: selected.address)
+                throw error
+            }
+        }
+    }
 
     /// Sends the request, and retries as long as the failed attempts cannot have had an effect.
     /// - Parameters:
@@ -35,7 +71,8 @@ struct HTTPConnection: StoreConnection {
         _ request: Request, _ retryBudget: inout RetryBudget, fromBatchResult: (BatchResult) -> Result? = { _ in nil },
         _ decodeReply: (Reply) throws(StoreError) -> Result
     ) async throws(StoreError) -> Result {
-        try await retryBudget.run(isWrite: request.isWrite) { retryBudget throws(StoreError) in
+        guard !usesOnlySeeds else { return try await callSeeds(request, decodeReply) }
+        return try await retryBudget.run(isWrite: request.isWrite) { retryBudget throws(StoreError) in
             let server = try await selectServer(
                 request.key, requiresRecentResponse: request.isWrite || retryBudget.isRetry, retryBudget)
             switch try await trySendInBatch(request, server, retryBudget) {

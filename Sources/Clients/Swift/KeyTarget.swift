@@ -3,7 +3,8 @@ internal import KVProtocols
 /// Builds the request target of an operation on one key.
 ///
 /// Proxies decode a path, merge its slashes and resolve its dot segments, which would select another key or endpoint.
-/// They leave the query alone, so such keys go there.
+/// They leave the query alone, so such keys go there. Other keys keep their slashes, because Apache rejects a path with
+/// an escaped slash.
 package enum KeyTarget {
     package enum Route: String {
         case value = "/kv/"
@@ -15,7 +16,9 @@ package enum KeyTarget {
     package static func make(_ key: String, _ route: Route = .value) -> String {
         let isPlain: Bool = !hasOddSegment(key.utf8) && !key.utf8.contains(where: isMisreadAfterDecoding)
         guard isPlain else { return route.rawValue + "?key=" + key.percentEncoded }
-        return route == .increment ? "/kv/\(key.percentEncoded)/increment" : route.rawValue + key.percentEncoded
+        let path: String = key.utf8.split(separator: UInt8(ascii: "/"))
+            .map { String(decoding: $0, as: UTF8.self).percentEncoded }.joined(separator: "/")
+        return route == .increment ? "/kv/\(path)/increment" : route.rawValue + path
     }
 
     /// Appends escaped `name=value` pairs to a path that may already have a query.

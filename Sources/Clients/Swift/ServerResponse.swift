@@ -5,6 +5,8 @@ package struct ServerResponse: Sendable {
     package var status: Int
     package var body: [UInt8]
     package private(set) var headers: HTTPHeaders
+    /// The server's URL, for error messages.
+    package var sender = "the server"
 
     package init(status: Int, body: [UInt8], headers: HTTPHeaders) {
         self.status = status

@@ -72,7 +72,8 @@ public struct StoreClient: Sendable {
     /// Creates a client that shares its connections with other clients.
     package init(_ addresses: [ServerAddress], _ transport: Transport, _ timeout: Duration, discoversNodes: Bool = true)
     {
-        self.init(HTTPConnection(transport, RoutingState(addresses, discoversNodes: discoversNodes), timeout: timeout))
+        let seeds = SeedRouter(addresses, SeedPolicy())
+        self.init(HTTPConnection(transport, seeds, timeout: timeout, discoversNodes: discoversNodes))
     }
 
     package init(_ connection: some StoreConnection) {
@@ -84,7 +85,11 @@ public struct StoreClient: Sendable {
     /// - Throws: `StoreError` of the kind `invalid` unless `timeout` is greater than 0 and at most a day.
     public func withTimeout(_ timeout: Duration) throws(StoreError) -> StoreClient {
         try Arguments.check(timeout: timeout)
-        var client = StoreClient(connection.with(timeout: timeout))
+        return replacing(connection.with(timeout: timeout))
+    }
+
+    func replacing(_ connection: some StoreConnection) -> StoreClient {
+        var client = StoreClient(connection)
         client.updateSerializer = updateSerializer
         client.log = log
         return client

@@ -39,6 +39,13 @@ package protocol StoreConnection: Sendable {
     /// the caller sees the progress even after an error.
     func countOrDelete(_ keys: KeySelection, deletes: Bool, total: inout Int) async throws(StoreError)
 
+    /// Sends a request for any route, and throws a response that it does not accept.
+    func send(_ request: APIRequest) async throws(StoreError) -> ServerResponse
+
+    /// The range in which the cluster's time, which decides expiry, is now, in milliseconds since 1970; `nil` if the
+    /// server does not report it.
+    func clusterTime() async throws(StoreError) -> ClosedRange<UInt64>?
+
     /// Makes one attempt to start a watch.
     /// - Throws: an error with the code `bad_event_id` if the store does not recognize `position`.
     func watch(
@@ -48,6 +55,10 @@ package protocol StoreConnection: Sendable {
 
 extension StoreConnection {
     package var lockAndSessionCounter: LockAndSessionCounter? { nil }
+
+    package func clusterTime() async throws(StoreError) -> ClosedRange<UInt64>? { nil }
+
+    package func send(_ request: APIRequest) async throws(StoreError) -> ServerResponse { throw .notHTTP }
 }
 
 /// When a written value expires.

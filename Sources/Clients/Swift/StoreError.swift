@@ -40,6 +40,13 @@ public struct StoreError: Error, Hashable, Sendable, CustomStringConvertible {
     /// For a batch in which an operation failed: the results of all its operations, in order. Otherwise empty.
     public var results: [BatchResult] = []
 
+    /// The HTTP status, if a server of the store rejected the request.
+    package var status: Int? {
+        get { causes.status }
+        set { causes.status = newValue }
+    }
+    package var causes = Causes()
+
     public var description: String { message }
 
     package init(
@@ -54,6 +61,9 @@ public struct StoreError: Error, Hashable, Sendable, CustomStringConvertible {
 
     /// Whether the request had no effect, and may succeed if it is retried soon.
     var isRetryable: Bool { (kind == .notApplied || kind == .unavailable) && !isCancelled }
+
+    /// Whether the same request may succeed soon. A write may nevertheless have taken effect.
+    package var isTransient: Bool { isRetryable || kind == .outcomeUnknown && !isCancelled }
 
     /// Whether there is no result because the task was cancelled.
     public var isCancelled: Bool { code == StoreError.cancelledCode }
@@ -83,6 +93,7 @@ public struct StoreError: Error, Hashable, Sendable, CustomStringConvertible {
             default: .invalid
             }
         self.init(kind, message, code: code, version: version)
+        self.status = status
     }
 }
 

@@ -54,6 +54,13 @@ struct StreamedResult {
         if status >= 400, !isAbsent { problem = ProblemDocument(Array(line[start..<json.offset])) }
     }
 
+    /// Returns `nil` if this result is malformed or does not belong to `write`.
+    func result(of write: ConditionalWrite) -> ConditionalWrite.Result? {
+        guard key == write.key.bytes else { return nil }
+        if 200..<300 ~= status { return .applied }
+        return problem.flatMap { Reply.failure($0, isWrite: true, version: version) }.map { .failed($0) }
+    }
+
     /// Converts this result to a `BatchResult`. Returns `nil` if it is malformed or does not belong to `operation`.
     func result(of operation: BatchOperation) -> BatchResult? {
         guard key.elementsEqual(operation.key.utf8) else { return nil }

@@ -30,6 +30,13 @@ package final class Transport: Sendable {
         pools = ConnectionPools(tlsSettings: access.tlsSettings, isTracingEnabled: isTracingEnabled)
     }
 
+    private init(writingInternalRecordsWith other: Transport) {
+        (access, pools, writesInternalRecords) = (other.access, other.pools, true)
+    }
+
+    /// Returns a transport that shares the connections, and may write the internal records of Redis databases.
+    func writingInternalRecords() -> Transport { Transport(writingInternalRecordsWith: self) }
+
     package enum Method: String, Sendable {
         case get = "GET"
         case put = "PUT"

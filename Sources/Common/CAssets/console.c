@@ -21,6 +21,9 @@ static const unsigned char backends_js[] = {
 static const unsigned char base_css[] = {
 #embed "../../Controller/WebUI/Assets/base.css"
 };
+static const unsigned char bulkdelete_js[] = {
+#embed "../../Controller/WebUI/Assets/bulkdelete.js"
+};
 static const unsigned char cells_js[] = {
 #embed "../../Controller/WebUI/Assets/cells.js"
 };
@@ -48,6 +51,9 @@ static const unsigned char conversions_js[] = {
 static const unsigned char copy_js[] = {
 #embed "../../Controller/WebUI/Assets/copy.js"
 };
+static const unsigned char counts_js[] = {
+#embed "../../Controller/WebUI/Assets/counts.js"
+};
 static const unsigned char crumbs_js[] = {
 #embed "../../Controller/WebUI/Assets/crumbs.js"
 };
@@ -59,6 +65,9 @@ static const unsigned char details_css[] = {
 };
 static const unsigned char dialog_js[] = {
 #embed "../../Controller/WebUI/Assets/dialog.js"
+};
+static const unsigned char directory_js[] = {
+#embed "../../Controller/WebUI/Assets/directory.js"
 };
 static const unsigned char dom_js[] = {
 #embed "../../Controller/WebUI/Assets/dom.js"
@@ -74,6 +83,9 @@ static const unsigned char events_js[] = {
 };
 static const unsigned char expiry_js[] = {
 #embed "../../Controller/WebUI/Assets/expiry.js"
+};
+static const unsigned char follow_js[] = {
+#embed "../../Controller/WebUI/Assets/follow.js"
 };
 static const unsigned char format_js[] = {
 #embed "../../Controller/WebUI/Assets/format.js"
@@ -111,6 +123,12 @@ static const unsigned char keys_js[] = {
 static const unsigned char keystate_js[] = {
 #embed "../../Controller/WebUI/Assets/keystate.js"
 };
+static const unsigned char kvstore_js[] = {
+#embed "../../Clients/JavaScript/kvstore.js"
+};
+static const unsigned char largest_js[] = {
+#embed "../../Controller/WebUI/Assets/largest.js"
+};
 static const unsigned char lines_js[] = {
 #embed "../../Controller/WebUI/Assets/lines.js"
 };
@@ -143,9 +161,6 @@ static const unsigned char notice_js[] = {
 };
 static const unsigned char overview_js[] = {
 #embed "../../Controller/WebUI/Assets/overview.js"
-};
-static const unsigned char position_js[] = {
-#embed "../../Controller/WebUI/Assets/position.js"
 };
 static const unsigned char prefixdelete_js[] = {
 #embed "../../Controller/WebUI/Assets/prefixdelete.js"
@@ -180,6 +195,12 @@ static const unsigned char text_js[] = {
 static const unsigned char trace_js[] = {
 #embed "../../Controller/WebUI/Assets/trace.js"
 };
+static const unsigned char tree_js[] = {
+#embed "../../Controller/WebUI/Assets/tree.js"
+};
+static const unsigned char treeinput_js[] = {
+#embed "../../Controller/WebUI/Assets/treeinput.js"
+};
 static const unsigned char undo_js[] = {
 #embed "../../Controller/WebUI/Assets/undo.js"
 };
@@ -188,6 +209,9 @@ static const unsigned char unsaved_js[] = {
 };
 static const unsigned char usage_js[] = {
 #embed "../../Controller/WebUI/Assets/usage.js"
+};
+static const unsigned char usagetable_js[] = {
+#embed "../../Controller/WebUI/Assets/usagetable.js"
 };
 static const unsigned char value_js[] = {
 #embed "../../Controller/WebUI/Assets/value.js"
@@ -205,6 +229,7 @@ static const kv_asset assets[] = {
     ASSET(api, js),
     ASSET(backends, js),
     ASSET(base, css),
+    ASSET(bulkdelete, js),
     ASSET(cells, js),
     ASSET(change, js),
     ASSET(chart, js),
@@ -214,15 +239,18 @@ static const kv_asset assets[] = {
     ASSET(connection, js),
     ASSET(conversions, js),
     ASSET(copy, js),
+    ASSET(counts, js),
     ASSET(crumbs, js),
     ASSET(databases, js),
     ASSET(details, css),
     ASSET(dialog, js),
+    ASSET(directory, js),
     ASSET(dom, js),
     ASSET(drain, js),
     ASSET(editor, js),
     ASSET(events, js),
     ASSET(expiry, js),
+    ASSET(follow, js),
     ASSET(format, js),
     ASSET(history, js),
     ASSET(icon, svg),
@@ -235,6 +263,8 @@ static const kv_asset assets[] = {
     ASSET(keyrows, js),
     ASSET(keys, js),
     ASSET(keystate, js),
+    ASSET(kvstore, js),
+    ASSET(largest, js),
     ASSET(lines, js),
     ASSET(listing, js),
     ASSET(live, js),
@@ -246,7 +276,6 @@ static const kv_asset assets[] = {
     ASSET(nodes, js),
     ASSET(notice, js),
     ASSET(overview, js),
-    ASSET(position, js),
     ASSET(prefixdelete, js),
     ASSET(quick, js),
     ASSET(record, js),
@@ -258,9 +287,12 @@ static const kv_asset assets[] = {
     ASSET(sse, js),
     ASSET(text, js),
     ASSET(trace, js),
+    ASSET(tree, js),
+    ASSET(treeinput, js),
     ASSET(undo, js),
     ASSET(unsaved, js),
     ASSET(usage, js),
+    ASSET(usagetable, js),
     ASSET(value, js),
     ASSET(windows, js),
 };

@@ -1,3 +1,5 @@
+package import KVProtocols
+
 /// An entry in the cluster's event log, for operators.
 package struct ClusterEvent: Hashable, Sendable, Codable {
     package struct Kind: OpenEnum {
@@ -73,6 +75,12 @@ package struct ClusterEvent: Hashable, Sendable, Codable {
     package var bytes: UInt64?
     /// The audited action. Present in events of the kind `audit`.
     package var audit: Audit?
+    /// When an outage began, in milliseconds since 1970.
+    package var startedAt: Int?
+    /// The fraction of all keys that an outage affects, from 0 to 1.
+    package var share: Double?
+    /// The number of an outage's `partitions` in which reads fail too; absent if that is unknown.
+    package var unreadable: Int?
 
     package init(
         id: UInt64, time: String, kind: Kind, severity: Severity, message: String, node: String? = nil,
@@ -89,6 +97,7 @@ package struct ClusterEvent: Hashable, Sendable, Codable {
         durationMs = metrics.durationMs
         keys = metrics.keys
         bytes = metrics.bytes
+        (startedAt, share, unreadable) = (metrics.startedAt, metrics.share, metrics.unreadable)
     }
 
     /// The details of an audited action. `AuditRecord` describes the fields.
@@ -102,6 +111,7 @@ package struct ClusterEvent: Hashable, Sendable, Codable {
         package var client: String
         package var via: String?
         package var outcome: String
+        package var restore: AuditRecord.Restore?
 
         package init(id: String, time: String, action: String, client: String, outcome: String) {
             self.id = id
@@ -118,6 +128,9 @@ package struct ClusterEvent: Hashable, Sendable, Codable {
         package var durationMs: Int?
         package var keys: UInt64?
         package var bytes: UInt64?
+        package var startedAt: Int?
+        package var share: Double?
+        package var unreadable: Int?
 
         package init(
             partitions: Int? = nil, durationMs: Int? = nil, keys: UInt64? = nil, bytes: UInt64? = nil
@@ -130,7 +143,8 @@ package struct ClusterEvent: Hashable, Sendable, Codable {
     }
 
     private enum CodingKeys: String, CodingKey {
-        case id, time, kind, severity, message, node, code, partition, partitions, keys, bytes, audit
+        case id, time, kind, severity, message, node, code, partition, partitions, keys, bytes, audit, share, unreadable
+        case startedAt = "started_at"
         case durationMs = "duration_ms"
     }
 }

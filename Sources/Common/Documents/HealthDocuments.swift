@@ -1,3 +1,5 @@
+package import KVProtocols
+
 // Documents in which processes describe themselves and the cluster.
 
 /// `GET /health` of the controller.
@@ -30,12 +32,14 @@ package struct HealthDocument: Codable, Hashable, Sendable {
     /// The number of nodes that are up; the same as `nodes.up`.
     package var workersCount: Int
     package var verdict: Verdict
-    /// Sentences that explain why the health status is not `ok`.
-    package var reasons: [String]
+    /// Why the health status is not `ok`. Absent from a controller of release 0.6.0.
+    package var findings: [HealthFinding]? { didSet { deriveReasons() } }
+    /// The message of each finding.
+    package private(set) var reasons: [String] = []
     /// The code of each entry of `reasons`.
-    package var reasonCodes: [ReasonCode] = []
+    package private(set) var reasonCodes: [ReasonCode] = []
     /// The node that each entry of `reasons` is about; `nil` (null) unless its code begins with `node_`.
-    package var reasonNodes: [String?]?
+    package private(set) var reasonNodes: [String?]?
     /// Remarks for operators about matters that do not affect service.
     package var notes: [String]
     /// Actions that the operator can take. Absent when there is nothing to do.
@@ -62,7 +66,7 @@ package struct HealthDocument: Codable, Hashable, Sendable {
     /// controller still needs the nodes that have replicated its state so far.
     package var controllerMoving: Bool?
     /// The partial failures of running nodes; absent when there are none.
-    package var conditions: [ConditionDocument]?
+    package var conditions: [HealthFinding]?
     /// The replication policy. This field, `unavailable` and `redundancy` are absent without a cluster map.
     package var policy: PolicyDocument?
     package var unavailable: UnavailableDocument?
@@ -75,14 +79,16 @@ package struct HealthDocument: Codable, Hashable, Sendable {
     /// The `TokenLedger.digest` of the tokens that every process has applied and saved. Absent until a change is
     /// confirmed, and without security.
     package var tokensDigest: String?
+    /// Why some node cannot be stopped now. Only present while the health status is `ok`.
+    package var stopObstacle: String?
 
     package init(
-        verdict: Verdict, reasons: [String], notes: [String], cluster: String, mapEpoch: UInt64, nodes: Nodes,
+        verdict: Verdict, findings: [HealthFinding], notes: [String], cluster: String, mapEpoch: UInt64, nodes: Nodes,
         partitions: PartitionCountsDocument, alarm: [String]?, storable: Bool, recoveryNeeded: Bool
     ) {
         workersCount = nodes.up
         self.verdict = verdict
-        self.reasons = reasons
+        self.findings = findings
         self.notes = notes
         self.cluster = cluster
         self.mapEpoch = mapEpoch
@@ -91,11 +97,18 @@ package struct HealthDocument: Codable, Hashable, Sendable {
         self.alarm = alarm
         self.storable = storable
         self.recoveryNeeded = recoveryNeeded
+        deriveReasons()
+    }
+
+    private mutating func deriveReasons() {
+        let all: [HealthFinding] = findings ?? []
+        (reasons, reasonCodes, reasonNodes) = (all.map(\.message), all.map(\.code), all.map(\.node))
     }
 
     private enum CodingKeys: String, CodingKey {
         case status, verdict, reasons, notes, cluster, nodes, partitions, alarm, storable, conditions, active
-        case policy, unavailable, redundancy, advice, lost
+        case policy, unavailable, redundancy, advice, lost, findings
+        case stopObstacle = "stop_obstacle"
         case waitingForSpace = "waiting_for_space"
         case tokensDigest = "tokens_digest"
         case controllerNodes = "controller_nodes"
@@ -189,7 +202,9 @@ package struct NodeHealthDocument: Codable, Hashable, Sendable {
     package var bytesOnDisk: UInt64
     package var bytesFree: UInt64
     /// The node's partial failures; absent when there are none.
-    package var conditions: [ConditionDocument]?
+    package var conditions: [HealthFinding]?
+    /// See `HealthDocument.lost`. Only a program that embeds the node gets it.
+    package var lost: LossDocument?
 
     /// - Parameter isReady: whether the node can serve.
     package init(
@@ -212,7 +227,7 @@ package struct NodeHealthDocument: Codable, Hashable, Sendable {
     }
 
     private enum CodingKeys: String, CodingKey {
-        case status, verdict, reasons, node, id, cluster, backend, partitions, peers, keys, conditions, controller
+        case status, verdict, reasons, node, id, cluster, backend, partitions, peers, keys, conditions, controller, lost
         case reasonCodes = "reason_codes"
         case clusterID = "cluster_id"
         case mapEpoch = "map_epoch"
@@ -259,7 +274,7 @@ package struct PermissionsDocument: Codable, Hashable, Sendable {
 package struct StatusDocument: Codable, Hashable, Sendable {
     package var status: String
     /// The node's partial failures; absent when there are none.
-    package var conditions: [ConditionDocument]?
+    package var conditions: [HealthFinding]?
     /// The highest cluster level that the binary supports. Only `/livez` has it, and only since 0.7.0.
     package var level: Int?
 

@@ -84,6 +84,13 @@ package struct KeysDocument: Codable, Hashable, Sendable {
     /// The number of keys that were compared with the parameter `match`.
     package var scanned: Int?
 
+    package init(keys: [EntryDocument], prefixes: [String], nextCursor: String?, incomplete: [Int]) {
+        self.keys = keys
+        self.prefixes = prefixes
+        self.nextCursor = nextCursor
+        self.incomplete = incomplete
+    }
+
     private enum CodingKeys: String, CodingKey {
         case keys, prefixes, incomplete, scanned
         case nextCursor = "next_cursor"

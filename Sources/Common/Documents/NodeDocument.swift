@@ -1,3 +1,5 @@
+package import KVProtocols
+
 /// `GET /nodes`.
 package struct NodesDocument: Codable, Hashable, Sendable {
     /// Nodes with problems come first, then the rest by name.
@@ -92,10 +94,11 @@ package struct NodeDocument: Codable, Hashable, Sendable {
     package var verificationMismatches: UInt64?
 
     /// Creates a document for a node about which nothing else is known.
-    package init(name: String, state: State, reasons: [String], weight: Int) {
+    package init(name: String, state: State, findings: [HealthFinding], weight: Int) {
         self.name = name
         self.state = state
-        self.reasons = reasons
+        reasons = findings.map(\.message)
+        reasonCodes = findings.map(\.code)
         self.weight = weight
     }
 

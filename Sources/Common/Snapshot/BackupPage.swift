@@ -11,8 +11,12 @@ package struct BackupSupport: Codable, Sendable {
     package let mayRaiseVersions: Bool
     /// The cluster level.
     package let level: Int
+    /// The fingerprints of the revoked tokens that the node knows. Present if the cluster uses tokens and the client
+    /// may read all keys.
+    package let revoked: [String]?
 
-    package init(partitions: Int, isAvailable: Bool, mayRaiseVersions: Bool, level: Int) {
+    package init(partitions: Int, isAvailable: Bool, mayRaiseVersions: Bool, level: Int, revoked: [String]? = nil) {
+        self.revoked = revoked
         self.partitions = partitions
         self.level = level
         self.isAvailable = isAvailable
@@ -20,9 +24,30 @@ package struct BackupSupport: Codable, Sendable {
     }
 
     private enum CodingKeys: String, CodingKey {
-        case partitions, level
+        case partitions, level, revoked
         case isAvailable = "available"
         case mayRaiseVersions = "may_raise_versions"
+    }
+}
+
+/// The response to `GET /backup/scans`.
+package struct BackupStatus: Codable, Sendable {
+    /// The partitions whose nodes are short of memory for this backup, the one that uses most first.
+    package let urgent: [Int]
+
+    package init(urgent: [Int]) { self.urgent = urgent }
+}
+
+/// The response to `POST /backup/cut`.
+package struct BackupCutDocument: Codable, Sendable {
+    /// The cut of each partition that can have keys with the prefix, in order; `nil` if no cut succeeded.
+    package let cuts: [String]?
+    /// The partitions that prevented the cut.
+    package let unavailable: [Int]
+
+    package init(cuts: [String]?, unavailable: [Int]) {
+        self.cuts = cuts
+        self.unavailable = unavailable
     }
 }
 
@@ -45,6 +70,8 @@ package struct BackupPage: Sendable {
         package let counter: UInt64?
         /// The number of records that follow the header.
         package let records: Int
+        /// The cut to which a `complete` pass belongs, if any.
+        package let cut: String?
     }
 
     private static let maximumHeaderBytes = 4_096
@@ -52,10 +79,13 @@ package struct BackupPage: Sendable {
     package let header: Header
     private let payload: ArraySlice<UInt8>
 
-    package static func encode(_ state: State, cursor: String?, counter: UInt64?, records: [KeyRecord]) throws
+    package static func encode(
+        _ state: State, cursor: String?, counter: UInt64?, cut: Version? = nil, records: [KeyRecord]
+    ) throws
         -> [UInt8]
     {
-        let header = Header(state: state, cursor: cursor, counter: counter, records: records.count)
+        let header = Header(
+            state: state, cursor: cursor, counter: counter, records: records.count, cut: cut?.description)
         var bytes = Array(try JSONEncoder().encode(header)) + [UInt8(ascii: "\n")]
         for entry in records { SnapshotFormat.append(entry.key, entry.record, to: &bytes) }
         return bytes
@@ -72,7 +102,7 @@ package struct BackupPage: Sendable {
 
     /// Parses and verifies the records.
     package func records() throws -> [SnapshotRecord] {
-        let records = try SnapshotReader.decodeRecords(Array(payload))
+        let records = try SnapshotReader.decodeRecords(payload)
         guard records.count == header.records else { throw SnapshotError(.truncated, "a backup page is truncated") }
         return records
     }

@@ -9,11 +9,18 @@ public import KVProtocols
 ///     records   kind 2: (u16 length of key, key, record header (38), value)*; each record keeps its own checksum
 ///     end       kind 3, the last frame: JSON of `SnapshotEnd`; nothing follows
 ///
+/// Format 2 has these frames in place of `records`. Each begins with a u16 partition.
+///
+///     keys      kind 4: records of keys that the partition did not have before
+///     changes   kind 5: records that replace any earlier ones of their keys; a tombstone deletes its key
+///     discard   kind 6: withdraws all earlier records of the partition
+///
 /// Integers are little-endian. Missing or reordered frames are detected, because each checksum covers its frame's
 /// number. A snapshot without its end frame is incomplete.
 enum SnapshotFormat {
     static let magic = Array("KVSNAP1\n".utf8)
     static let version = 1
+    static let momentVersion = 2
     /// The target size of a frame of records. A frame is larger if a single record exceeds this size.
     static let targetFrameBytes = 256 << 10
     /// The maximum frame length in a valid snapshot: enough for the longest value with its key and headers.
@@ -23,13 +30,19 @@ enum SnapshotFormat {
         static let head: UInt8 = 1
         static let records: UInt8 = 2
         static let end: UInt8 = 3
+        static let keys: UInt8 = 4
+        static let changes: UInt8 = 5
+        static let discard: UInt8 = 6
     }
 
     static func append(_ key: Key, _ record: Record, to bytes: inout [UInt8]) {
         bytes.append(UInt8(key.bytes.count & 0xFF))
         bytes.append(UInt8(key.bytes.count >> 8))
         bytes += key.bytes
-        bytes += RecordHeader(record).bytes
+        withUnsafeTemporaryAllocation(byteCount: RecordHeader.length, alignment: 8) { header in
+            RecordHeader(record).write(to: header)
+            bytes += header
+        }
         bytes += record.value ?? []
     }
 
@@ -77,6 +90,9 @@ public struct SnapshotHead: Hashable, Sendable, Codable {
     /// Present if the records are those that a command has replaced.
     package var undo: UndoHead?
 
+    /// Whether all partitions are from the same moment.
+    public var isOneMoment: Bool { format == SnapshotFormat.momentVersion }
+
     public init(source: Source, name: String, createdAt: UInt64, prefix: String = "") {
         self.source = source
         self.name = name
@@ -93,7 +109,7 @@ public struct SnapshotHead: Hashable, Sendable, Codable {
     }
 }
 
-/// The trailer of a snapshot: totals over all of the snapshot's records.
+/// The trailer of a snapshot: totals over the snapshot's records, without those that later ones replace.
 public struct SnapshotEnd: Hashable, Sendable, Codable {
     /// The number of records, including tombstones.
     public var records: UInt64 = 0
@@ -115,7 +131,7 @@ public struct SnapshotEnd: Hashable, Sendable, Codable {
 
     /// The 64-bit FNV-1a hash of the key's length, the key and the value. The result is mixed with MurmurHash3's
     /// finalizer, because the hashes are summed.
-    private static func hash(_ key: Key, _ value: [UInt8]) -> UInt64 {
+    static func hash(_ key: Key, _ value: [UInt8]) -> UInt64 {
         var hash: UInt64 = 0xCBF2_9CE4_8422_2325
         func absorb(_ bytes: [UInt8]) {
             for byte in bytes { hash = (hash ^ UInt64(byte)) &* 0x100_0000_01B3 }
@@ -139,6 +155,14 @@ public struct SnapshotRecord: Hashable, Sendable {
     public init(key: Key, record: Record) {
         self.key = key
         self.record = record
+    }
+
+    /// Appends the record in the encoding of snapshot files.
+    package func encode(to bytes: inout [UInt8]) { SnapshotFormat.append(key, record, to: &bytes) }
+
+    /// Parses and verifies encoded records.
+    package static func decode(_ bytes: [UInt8]) throws -> [SnapshotRecord] {
+        try SnapshotReader.decodeRecords(bytes[...])
     }
 }
 

@@ -38,8 +38,12 @@ public struct SnapshotWriter {
     /// - Throws: the errors of `write`.
     public mutating func finish() throws -> SnapshotEnd {
         try flush()
-        try writeFrame(SnapshotFormat.FrameKind.end, Array(JSONEncoder().encode(totals)))
+        try writeTrailer(totals)
         return totals
+    }
+
+    mutating func writeTrailer(_ totals: SnapshotEnd) throws {
+        try writeFrame(SnapshotFormat.FrameKind.end, Array(JSONEncoder().encode(totals)))
     }
 
     private mutating func flush() throws {
@@ -48,7 +52,7 @@ public struct SnapshotWriter {
         pendingPayload.removeAll(keepingCapacity: true)
     }
 
-    private mutating func writeFrame(_ kind: UInt8, _ payload: [UInt8]) throws {
+    mutating func writeFrame(_ kind: UInt8, _ payload: [UInt8]) throws {
         var bytes: [UInt8] = [kind]
         bytes.reserveCapacity(payload.count + 9)
         SnapshotWriter.append(UInt32(payload.count), to: &bytes)

@@ -7,6 +7,9 @@ package struct UndoHead: Hashable, Sendable, Codable {
         package var expiresAt: UInt64
         /// Set if `expiresAt` was calculated from a TTL by the client's clock.
         package var isEstimate: Bool?
+        /// If the command writes the key repeatedly, the hash of its previous value, which this write may not have
+        /// replaced.
+        package var earlierSHA256: String?
 
         package init(sha256: String, expiresAt: UInt64, isEstimate: Bool?) {
             self.sha256 = sha256
@@ -18,6 +21,7 @@ package struct UndoHead: Hashable, Sendable, Codable {
             case sha256
             case expiresAt = "expires_at"
             case isEstimate = "estimate"
+            case earlierSHA256 = "earlier_sha256"
         }
     }
 

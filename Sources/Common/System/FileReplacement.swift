@@ -1,36 +1,60 @@
+import Glibc
 import KVProtocols
 
 /// Creates or replaces a file atomically. Even after a power cut, a reader sees either the old content or all of the
 /// new content.
 ///
-/// The content is written to a temporary file (mode 0600) next to the target. A symbolic link at either path is
-/// replaced, never followed, because root may be writing in a directory that another user controls. Only one
-/// replacement of a path may be in progress at a time.
+/// The content is written to a temporary file next to the target. A symbolic link at either path is replaced, never
+/// followed, because root may be writing in a directory that another user controls.
 package final class FileReplacement {
-    /// The temporary file's suffix for a path that a user chose. The default suffix, ".new", could collide with one of
-    /// the user's files.
-    package static let userPathSuffix = ".kv-partial"
+    /// Who can access a file at a shared path.
+    package enum Permissions {
+        /// Only this user. A file of this user that has an ACL keeps it, because an ACL is a deliberate choice.
+        case ownerOnly
+        /// The old file's owner, group, mode and ACL. A new file gets this mode, less the umask.
+        case kept(newMode: UInt32)
+    }
 
     private let disk: any StorageDisk
     private let file: any StorageFile
     private let path: String
     private let temporaryPath: String
+    private let replacesFile: Bool
     private var offset = 0
 
-    /// Starts a replacement, which must end with `commit` or `abandon`.
-    /// - Parameters:
-    ///   - suffix: appended to `path` to name the temporary file. With `userPathSuffix`, a file of this user that has
-    ///     an ACL keeps its permissions, because an ACL is a deliberate choice.
-    ///   - length: the exact length of the content in bytes, which is then allocated in advance, or 0 if unknown.
+    /// Starts the replacement of a file (mode 0600) that has one writer at a time, as in a locked data directory. It
+    /// must end with `commit` or `abandon`.
+    /// - Parameter length: the exact length of the content in bytes, which is then allocated in advance.
     package init(
-        _ path: String, suffix: String = ".new", length: Int = 0,
+        _ path: String, length: Int = 0,
         on disk: any StorageDisk = SystemDisk(followsDirectoryLinks: true)
     ) throws(StorageError) {
-        file = try Self.create(path + suffix, length: length, on: disk)
+        temporaryPath = path + ".new"
+        file = try Self.create(temporaryPath, length: length, on: disk)
         self.disk = disk
         self.path = path
-        temporaryPath = path + suffix
-        guard suffix == Self.userPathSuffix, FileACL.isSet(onOwnFile: path) else { return }
+        replacesFile = true
+    }
+
+    /// Starts writing a path that other processes may be writing too, such as one that a user chose. Each of them
+    /// publishes its own whole content, or fails. It must end with `commit` or `abandon`.
+    /// - Parameter replacing: if `false`, `commit` fails with the cause `EEXIST` if the path exists by then.
+    package init(
+        sharedPath path: String, replacing: Bool = true, _ permissions: Permissions = .ownerOnly
+    ) throws(StorageError) {
+        var (mode, keepsPermissions): (UInt32, Bool) = (0o600, FileACL.isSet(onOwnFile: path))
+        if case .kept(let newMode) = permissions {
+            keepsPermissions = true
+            // Until it has the permissions of the old file, other users must not be able to open its successor.
+            if access(path, F_OK) != 0 { mode = newMode }
+        }
+        let partial = try PartialFile.create(for: path, mode: mode)
+        file = partial.file
+        temporaryPath = partial.path
+        disk = SystemDisk(followsDirectoryLinks: true)
+        self.path = path
+        replacesFile = replacing
+        guard replacing, keepsPermissions else { return }
         do {
             try file.copyPermissions(of: path)
         } catch {
@@ -39,19 +63,21 @@ package final class FileReplacement {
         }
     }
 
-    /// Replaces the file with `bytes`. Durable on return; after an error the file has the old or the new content.
-    /// - Parameter keepingPermissions: whether the new file gets the owner, group, mode and ACL of the old file.
+    /// Replaces a file that has one writer at a time with `bytes`, as `commit(_:)` does.
     package static func write(
-        _ bytes: [UInt8], to path: String, suffix: String = ".new", keepingPermissions: Bool = false,
-        on disk: any StorageDisk = SystemDisk(followsDirectoryLinks: true)
+        _ bytes: [UInt8], to path: String, on disk: any StorageDisk = SystemDisk(followsDirectoryLinks: true)
     ) throws(StorageError) {
-        let replacement = try FileReplacement(path, suffix: suffix, length: bytes.count, on: disk)
+        try FileReplacement(path, length: bytes.count, on: disk).commit(bytes)
+    }
+
+    /// Appends `bytes` and commits, or abandons. Durable on return; after an error the file has the old or the new
+    /// content.
+    package func commit(_ bytes: [UInt8]) throws(StorageError) {
         do {
-            if keepingPermissions { try replacement.file.copyPermissions(of: path) }
-            try replacement.append(bytes)
-            try replacement.commit()
+            try append(bytes)
+            try commit()
         } catch {
-            replacement.abandon()
+            abandon()
             throw error
         }
     }
@@ -65,8 +91,33 @@ package final class FileReplacement {
     package func commit() throws(StorageError) {
         defer { file.close() }
         try file.sync()
-        try disk.rename(temporaryPath, to: path)
+        if replacesFile {
+            try disk.rename(temporaryPath, to: path)
+        } else {
+            try PartialFile.publish(temporaryPath, asNew: path)
+        }
         try disk.syncDirectory(parentDirectory(of: path))
+    }
+
+    /// Publishes the content without replacing any file: under the target's name if that is unused, or else as
+    /// `PATH.SUFFIX`, `PATH.SUFFIX.2` and so on. Durable on return.
+    /// - Returns: the path that it has used.
+    package func commitAsNew(fallbackSuffix suffix: String) throws(StorageError) -> String {
+        defer { file.close() }
+        try file.sync()
+        var (name, number): (String, Int) = (path, 0)
+        while true {
+            do {
+                try PartialFile.publish(temporaryPath, asNew: name)
+                break
+            } catch {
+                guard error.cause == "EEXIST" else { throw error }
+                number += 1
+                name = "\(path).\(suffix)\(number == 1 ? "" : ".\(number)")"
+            }
+        }
+        try disk.syncDirectory(parentDirectory(of: path))
+        return name
     }
 
     /// Deletes the temporary file. May follow a failed `commit`.

@@ -10,7 +10,7 @@ package enum Posix {
         switch number {
         case ENOSPC, EDQUOT:
             code = .full
-            advice = "the disk is full; free some space (servers resume automatically)"
+            advice = "the disk is full; free some space"
         case EFBIG:
             code = .full
             advice = "the file size limit was reached; raise the limit (ulimit -f, LimitFSIZE)"
@@ -31,6 +31,10 @@ package enum Posix {
             if result != -1 || errno != EINTR { return result }
         }
     }
+
+    /// Waits for an exclusive lock, which lasts until the descriptor is closed. Does nothing on a file system that
+    /// cannot lock the file.
+    package static func waitForLock(_ descriptor: Int32) { _ = retrying { Int(flock(descriptor, LOCK_EX)) } }
 
     /// Opens a file. Fails if the last path component is a symbolic link.
     static func open(_ path: String, _ flags: Int32, _ action: String) throws(StorageError) -> Int32 {

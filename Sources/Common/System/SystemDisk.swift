@@ -102,7 +102,7 @@ package struct SystemDisk: StorageDisk {
 ///
 /// Safe as `@unchecked Sendable`, because one thread at a time uses it: first the thread that opens the journal, and
 /// then the journal's own thread.
-private final class SystemFile: StorageFile, @unchecked Sendable {
+final class SystemFile: StorageFile, @unchecked Sendable {
     let length: Int
     private let path: String
     private var descriptor: Int32

@@ -124,21 +124,21 @@ struct ClusterView {
     /// The maximum number of conditions taken from one heartbeat.
     private static let maximumConditions = 16
 
-    private static let isolatedCondition = NodeCondition(.isolated, "isolated from all its peers: check its network")
+    private static let isolatedCondition = HealthFinding(.isolated, "isolated from all its peers: check its network")
 
     /// The node's current conditions: partial failures such as a stalled disk. A node that has stopped sending
     /// heartbeats has none.
-    func conditions(of node: NodeID) -> [NodeCondition] {
+    func conditions(of node: NodeID) -> [HealthFinding] {
         if let blockage = blockedEventLoopCondition(of: node) { return [blockage] }
         guard detector.isLive(node) else { return [] }
         return (heartbeats[node]?.conditions ?? []).prefix(Self.maximumConditions)
             + (isIsolated(node) ? [Self.isolatedCondition] : [])
     }
 
-    /// The health reasons that the node reports, followed by the conditions that only the controller knows.
-    func healthReasons(of node: NodeID) -> [String] {
-        let reportedReasons = heartbeats[node]?.health.reasons ?? []
-        return reportedReasons + conditions(of: node).map(\.message).filter { !reportedReasons.contains($0) }
+    /// The problems that the node reports, followed by the conditions that only the controller knows.
+    func findings(of node: NodeID) -> [HealthFinding] {
+        let reported: [HealthFinding] = heartbeats[node]?.findings ?? []
+        return reported + conditions(of: node).filter { condition in !reported.contains { $0.code == condition.code } }
     }
 
     /// Whether the node reports that it has quarantined its replica of the partition because of corruption.
@@ -159,7 +159,7 @@ struct ClusterView {
     }
 
     /// The condition that the node reported if its event loop is blocked; `nil` if there is no recent report of that.
-    func blockedEventLoopCondition(of node: NodeID) -> NodeCondition? {
+    func blockedEventLoopCondition(of node: NodeID) -> HealthFinding? {
         guard let blockage = blockedEventLoops[node] else { return nil }
         return now - blockage.at < max(3_000, settings.failAfterMilliseconds) ? blockage.condition : nil
     }
@@ -168,7 +168,7 @@ struct ClusterView {
     /// existing ones, because re-replicating them would fill other disks that may be just as full.
     func isDegraded(_ node: NodeID) -> Bool {
         guard let health = heartbeats[node]?.health else { return false }
-        return health.ok && !healthReasons(of: node).isEmpty
+        return health.ok && !findings(of: node).isEmpty
     }
 
     /// Whether a link between live nodes has been missing for long enough to count as a network failure. The delay

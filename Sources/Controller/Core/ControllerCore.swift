@@ -24,7 +24,7 @@ package final class ControllerCore {
     private var tracker: MoveTaskTracker
     private var healthHistory: HealthHistory
     private var leadershipTransfers = LeadershipTransfers()
-    private var outages = OutageMonitor()
+    private var outages: OutageMonitor
     private var policyWarnings = PolicyWarnings()
     private var hostProblems = HostProblems()
     private var invariants = StateInvariants()
@@ -59,6 +59,7 @@ package final class ControllerCore {
         monitor = NodeMonitor(settings: settings, store: store, clock: clock)
         gatekeeper = Gatekeeper(store: store, monitor: monitor)
         tokenDistributor = TokenDistributor(store: store)
+        outages = OutageMonitor(events: store.events, clock: clock)
         massFailures = MassFailureMonitor(store: store)
         scheduler = MoveScheduler(settings: settings, store: store)
         tracker = MoveTaskTracker(store: store, monitor: monitor, clock: clock)
@@ -67,10 +68,11 @@ package final class ControllerCore {
             store.events.log(.controllerStarted, .info, "The controller started with an empty state", code: .firstStart)
             return
         }
-        let locationText = if case .embedded(let node) = settings.mode { " on \(node)" } else { "" }
+        let host: String? = if case .embedded(let node) = settings.mode { node } else { nil }
+        let locationText: String = host.map { " on \($0)" } ?? ""
         store.events.log(
             .controllerStarted, .info,
-            "The controller of cluster \(store.state.name) started\(locationText) at map epoch \(map.epoch)"
+            "The controller of cluster \(store.state.name) started\(locationText) at map epoch \(map.epoch)", node: host
         )
         if map.partitions.count != settings.partitions {
             logger.warning(
@@ -100,6 +102,12 @@ package final class ControllerCore {
         var standing: Standing = monitor.invitations.standing(of: heartbeat)
         let rejection: HeartbeatReply? = try gatekeeper.screen(heartbeat, as: standing, now: now)
         if rejection == nil { standing = .member }
+        // During a recovery, members get a request for their state instead of being accepted.
+        if rejection == nil
+            || rejection?.fence != nil && heartbeat.cluster == clusterID && clusterMap?.node(heartbeat.node) != nil
+        {
+            outages.record(heartbeat, now: now)
+        }
         var reply = rejection ?? replyToMember(heartbeat, now: now)
         // While there is no map, the configuration alone determines which nodes are trusted to exchange access tokens.
         // `kv recover` may later accept those tokens.
@@ -136,6 +144,9 @@ package final class ControllerCore {
         if !monitor.silentNodes.isEmpty { reply.silent = monitor.silentNodes }
         if leadershipTransfers.transferringNodes(view).contains(heartbeat.node) { reply.isYielding = true }
         reply.rollout = RolloutCheck.status(for: heartbeat, view)
+        let lost: [Int] = RestoreReport.unrestoredPartitions(view.state.lost, wall: clock.wall())
+        if !lost.isEmpty { (reply.lostPartitions, reply.lostAt) = (lost, view.state.lost?.wall) }
+        reply.history = monitor.exchangeHistory(with: heartbeat)
         reply.compaction = monitor.backendChanges.pendingRequestID(for: heartbeat, now: now)
         return reply
     }
@@ -163,7 +174,7 @@ package final class ControllerCore {
         let health: [ClusterHealth.Partition] = leaders.indices.map(view.health(leaders: leaders).partition)
         // Outages are not logged while the store rejects commits, because its map may then be outdated, and an outdated
         // map does not show which keys are available.
-        if !store.isReadOnly { outages.update(health, now: now, events: store.events) }
+        if !store.isReadOnly { outages.update(health, view, now: now) }
         healthHistory.update(view, leaders: leaders, health: health, now: now)
     }
 
@@ -292,8 +303,11 @@ package final class ControllerCore {
 
     /// Advances the recovery, and returns its result; `nil` while the recovery is waiting for nodes.
     package func pollRecovery() throws(ControllerError) -> RecoveryDocument? {
+        let viewBefore: ClusterView = view
         let document = try gatekeeper.pollRecovery(random: &random)
         guard document?.done == true else { return document }
+        // The outage that led to this recovery shows only in the old map.
+        if viewBefore.settings.mode == .standby { outages.logUnobserved(viewBefore, now: viewBefore.now) }
         // Earlier observations refer to the state that has just been replaced.
         let now = clock.monotonic()
         monitor.reset(now: now)
@@ -378,7 +392,9 @@ package final class ControllerCore {
     }
 
     func history(_ range: HistoryDocument.Range, of name: String?) throws(ControllerError) -> HistoryDocument {
-        try monitor.traffic.document(range, of: name, view, wall: clock.wall())
+        let nodes: [NodeRecord] =
+            try name.map { name throws(ControllerError) in [try view.member(name)] } ?? view.state.members
+        return monitor.traffic.document(range, of: nodes.map(\.id))
     }
 
     func drainPlan(_ name: String) throws(ControllerError) -> DrainPlanDocument {

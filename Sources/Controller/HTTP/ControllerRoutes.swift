@@ -25,6 +25,9 @@ extension Routes {
             routeToNodes("/count", .scan), routeToNodes("/ttl/*", .standard, inputs: RouteInputs.ttlRoute),
             routeToNodes("/replicas", .standard), routeToNodes("/session", .standard, inputs: [.post: .body]),
             routeToNodes("/backup", .standard), routeToNodes("/backup/page", .standard),
+            routeToNodes("/backup/cut", .standard, access: .read(otherMethods: .read), inputs: [.post: []]),
+            routeToNodes(
+                "/backup/scans", .standard, access: .read(otherMethods: .read), inputs: [.get: [], .delete: []]),
             routeToNodes("/backup/report", .standard, access: .read(otherMethods: .read), inputs: [.post: []]),
             routeToNodes("/restore/floor", .standard, inputs: [.post: []]),
             Route(
@@ -185,7 +188,9 @@ enum ControllerMetrics {
         }
         text.family("kv_node_condition", "1 while the node has this condition.", "gauge")
         for condition in health.conditions ?? [] {
-            let (node, code) = (PrometheusText.escaped(condition.node), PrometheusText.escaped(condition.code))
+            let (node, code) = (
+                PrometheusText.escaped(condition.node ?? ""), PrometheusText.escaped(condition.code.rawValue)
+            )
             text.sample("kv_node_condition", "node=\"\(node)\",code=\"\(code)\"", 1)
         }
     }

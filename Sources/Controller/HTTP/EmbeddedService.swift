@@ -12,6 +12,7 @@ package struct EmbeddedService: ControllerService {
     private let addressBook: ControllerAddressBook
     private let settings: ControllerSettings
     private let localNode: NodeEndpoint
+    private let historyCopy: HistoryCopy
     private let applyRevocations: @Sendable (TokenLedger, _ isVerified: Bool) -> Void
     private let nodeReadinessObstacle: @Sendable () async -> String?
     private let nodeRolloutObstacle: @Sendable () -> String?
@@ -24,7 +25,7 @@ package struct EmbeddedService: ControllerService {
     /// - Parameter hostNotes: returns the health notes about this node's machine; see `Heartbeat.notes`.
     package init(
         _ controller: EmbeddedController, addressBook: ControllerAddressBook, settings: ControllerSettings,
-        localNode: NodeEndpoint,
+        localNode: NodeEndpoint, historyCopy: HistoryCopy,
         applyRevocations: @escaping @Sendable (TokenLedger, _ isVerified: Bool) -> Void,
         readinessObstacle: @escaping @Sendable () async -> String?, rolloutObstacle: @escaping @Sendable () -> String?,
         hostNotes: @escaping @Sendable () -> [String], logger: Logger
@@ -38,6 +39,7 @@ package struct EmbeddedService: ControllerService {
         self.addressBook = addressBook
         self.settings = settings
         self.localNode = localNode
+        self.historyCopy = historyCopy
     }
 
     package var expectsController: Bool { addressBook.expectsController }
@@ -135,11 +137,10 @@ package struct EmbeddedService: ControllerService {
             ? "\(localNode.name) has no cluster map and has found no controller. \(cause)."
             : "\(localNode.name) cannot reach the controller, so the state of the cluster is unknown."
         var health = HealthDocument(
-            verdict: map == nil ? .starting : .degraded, reasons: [reason],
+            verdict: map == nil ? .starting : .degraded, findings: [HealthFinding(.noController, reason)],
             notes: hostNotes().map { "\(localNode.name) \($0)" }, cluster: settings.cluster,
             mapEpoch: map?.epoch ?? 0, nodes: .init(up: 0, down: 0, total: 0), partitions: PartitionCountsDocument(),
             alarm: nil, storable: false, recoveryNeeded: false)
-        (health.reasonCodes, health.reasonNodes) = ([.noController], [nil])
         health.clusterID = map.map { String($0.cluster) }
         if map == nil, let address = addressBook.localAddress {
             health.advice = claimants.map { Advice.trustMemberStep($0, at: address, settings) } + founding.advice
@@ -171,7 +172,8 @@ package struct EmbeddedService: ControllerService {
     }
 
     package func history(_ range: HistoryDocument.Range, of name: String?) async throws -> HistoryDocument {
-        try await requireActiveOrStandby().history(range, of: name)
+        guard let active = await alreadyActiveController() else { return try historyCopy.document(range, of: name) }
+        return try await active.history(range, of: name)
     }
 
     /// Queries only the active controller, because a node must never discard its data on the basis of a standby's view.

@@ -16,16 +16,20 @@ struct ForwardedTarget {
     /// The path and query, without the `node` parameter. A read with `consistency=local` keeps that parameter, so that
     /// the receiver can check that it is the intended node.
     private(set) var uri: String
+    /// How long a read may wait for a change. `uri` lacks this parameter.
+    let wait: Duration?
 
     /// Parses the request's query.
     /// - Parameter selectsNode: whether `node` picks the destination, instead of being an ordinary parameter.
-    /// - Throws: 400 for invalid escapes, and for a path that is not UTF-8.
+    /// - Throws: 400 for invalid escapes, an invalid `wait`, and a path that is not UTF-8.
     init(_ request: RequestContext, selectsNode: Bool = true) throws(Problem) {
         var node: String?
         var milliseconds = 5_000
         var isLocal = false
         var forwardedPairs: [Substring] = []
-        for pair in (request.query ?? "").split(separator: "&") {
+        let waitParameter: WaitParameter? = try WaitParameter(request)
+        wait = waitParameter?.duration
+        for pair in (waitParameter?.otherParameters ?? request.query ?? "").split(separator: "&") {
             let parts = pair.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
             guard let name = percentDecoded(parts[0].utf8, plusIsSpace: true),
                 let value = percentDecoded((parts.count > 1 ? parts[1] : "").utf8, plusIsSpace: true)

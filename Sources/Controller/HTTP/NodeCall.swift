@@ -11,6 +11,8 @@ internal import NIOHTTP1
 struct NodeCall: Sendable {
     /// The time that is added to the client's timeout to get the call's deadline.
     private static let deadlineMargin = Duration.seconds(2)
+    /// The further time for a waiting read, whose node retries a failed read before it responds.
+    private static let waitMargin: Duration = .seconds(6)
 
     private(set) var method: HTTPRequest.Method
     /// Whether the request changes nothing, so that it can be sent to any number of nodes.
@@ -32,6 +34,8 @@ struct NodeCall: Sendable {
     private(set) var hasControllerMoved: (@Sendable () async -> Bool)?
     /// How long a healthy node may take to process the call, in addition to the usual latency.
     let processingTime: Duration
+    /// When the time of a waiting read is over; `nil` for other calls.
+    let waitsUntil: NIODeadline?
 
     var isForController: Bool { hasControllerMoved != nil }
 
@@ -54,7 +58,9 @@ struct NodeCall: Sendable {
             forwardedHeaders.compactMap { name in request.headers[name].map { (name: name.rawName, value: $0) } }
             + [(name: HTTPField.Name.requestID.rawName, value: request.id)]
         headerFields.append((name: AuditedRequest.clientHeader, value: request.audit?.client ?? request.grant.address))
-        deadline = .now() + TimeAmount(policy.totalTimeout ?? target.timeout + NodeCall.deadlineMargin)
+        waitsUntil = target.wait.map { .now() + TimeAmount($0) }
+        let start: NIODeadline = waitsUntil.map { $0 + TimeAmount(Self.waitMargin) } ?? .now()
+        deadline = start + TimeAmount(policy.totalTimeout ?? target.timeout + NodeCall.deadlineMargin)
     }
 
     /// This call as a GET of another target.
@@ -67,6 +73,11 @@ struct NodeCall: Sendable {
     /// Returns the HTTP request that sends this call to `node`. `scheme` is `http` or `https`.
     func request(to node: NodeEndpoint, _ scheme: String) -> HTTPClientRequest {
         var request = HTTPClientRequest(url: "\(scheme)://\(node.address)\(uri)")
+        if let waitsUntil {
+            // A node that takes over from a failed one waits only for the remaining time.
+            let milliseconds: Int64 = max(0, ((waitsUntil - .now()).nanoseconds + 999_999) / 1_000_000)
+            request.url += "\(uri.utf8.contains(UInt8(ascii: "?")) ? "&" : "?")wait=\(milliseconds)ms"
+        }
         request.method = HTTPMethod(rawValue: method.rawValue)
         for (name, value) in headerFields { request.headers.add(name: name, value: value) }
         if body.readableBytes > 0 { request.body = .bytes(body) }

@@ -38,7 +38,7 @@ struct NodeCaller: Sendable {
     private let controllerWriteClient: HTTPClient
     /// The scheme of requests to nodes: `http` or `https`.
     private let scheme: String
-    private let streams: EventStreams
+    let streams: EventStreams
     private let certificates: ClusterCertificates?
 
     init(_ group: any EventLoopGroup, _ security: ServerSecurity, streams: EventStreams) {
@@ -61,7 +61,7 @@ struct NodeCaller: Sendable {
     }
 
     func send(_ call: NodeCall, to node: NodeEndpoint) async throws -> NodeResponse {
-        let client = call.isStream ? streamClient : readClient
+        let client = call.isStream || call.waitsUntil != nil ? streamClient : readClient
         var request = call.request(to: node, scheme)
         request.tlsConfiguration = certificates?.renewedClient
         let upstream =
@@ -74,6 +74,7 @@ struct NodeCaller: Sendable {
                 headers.append(HTTPField(name: name, value: value))
             }
         }
+        if upstream.headers["cache-control"].contains(HTTPField.noStore.value) { headers.append(.noStore) }
         let status = HTTPResponse.Status(code: Int(upstream.status.code), reasonPhrase: upstream.status.reasonPhrase)
         let length = upstream.headers.first(name: "content-length").flatMap { Int($0) }
         if call.method == .head {
@@ -155,7 +156,7 @@ struct NodeCaller: Sendable {
 
     private static let forwardedHeaders: [HTTPField.Name] = [
         .contentType, .contentDisposition, .eTag, .allow, .retryAfter, .wwwAuthenticate, .kvServedBy, .kvLeader,
-        .kvExpiresAt, .vary,
+        .kvExpiresAt, .vary, .date,
     ]
 }
 

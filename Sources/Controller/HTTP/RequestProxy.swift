@@ -19,6 +19,8 @@ final class RequestProxy: Sendable {
     /// The maximum number of nodes that handle one read concurrently. If all nodes are slow, more requests would make
     /// them slower.
     private static let maximumInFlight = 3
+    /// How often a waiting read checks that its node is up, and that this server is not stopping.
+    private static let monitorInterval: Duration = .seconds(1)
 
     private let service: any ControllerService
     private let caller: NodeCaller
@@ -41,7 +43,11 @@ final class RequestProxy: Sendable {
         default: throw Problem.methodNotAllowed("GET, HEAD, PUT, DELETE, POST")
         }
         let target = try ForwardedTarget(request)
-        let nodes = try await candidates(target.node, isStream: policy.isStream)
+        let nodes = try await candidates(target.node, isStream: policy.isStream || target.wait != nil)
+        let permit: StreamLimit.Permit? =
+            target.wait == nil ? nil : try caller.streams.acquirePermit(for: request.grant)
+        defer { withExtendedLifetime(permit) {} }
+        if permit != nil { request.cancelOnDisconnect() }
         let body = try await request.body.collect(upTo: bodyLimit(of: request))
         if let job = ForwardedPrefixJob(request, target, policy) {
             return try await job.run { try await dispatch($0, anyOf: nodes) }
@@ -83,15 +89,19 @@ final class RequestProxy: Sendable {
         return percentDecoded(encoded).map { bodyLimits.limit(for: $0) } ?? bodyLimits.ordinary
     }
 
-    /// Returns the nodes to try, in order. If the client has named a node, returns only that node.
-    private func candidates(_ name: String?, isStream: Bool) async throws -> [NodeEndpoint] {
+    private func nodeSource() async -> any ControllerService {
         // Key requests must keep working while a controller that runs as a separate process is blocked on its disk. The
         // list of nodes then comes from the standby, which reports the cluster's status in the controller's place.
         // `relayCandidates` is `nil` only for a separate controller.
         let isBlocked: Bool = service.standby?.isControllerStalled == true
         let standbyController: Controller? =
             isBlocked && service.relayCandidates == nil ? await service.standby?.readOnlyController() : nil
-        let source: any ControllerService = standbyController ?? service
+        return standbyController ?? service
+    }
+
+    /// Returns the nodes to try, in order. If the client has named a node, returns only that node.
+    private func candidates(_ name: String?, isStream: Bool) async throws -> [NodeEndpoint] {
+        let source: any ControllerService = await nodeSource()
         let nodes = await source.reachableNodes()
         if let name {
             if let node = nodes.first(where: { $0.name == name }) { return [node] }
@@ -138,6 +148,7 @@ final class RequestProxy: Sendable {
                     progress.inFlight.append(node)
                     group.addTask { await self.send(call, to: node) }
                     group.addTask {
+                        guard call.waitsUntil == nil else { return await self.monitor(node) }
                         // Ignore a cancellation, which means that the call already has its result.
                         do { try await Task.sleep(for: RequestProxy.hedgeDelay + call.processingTime) } catch {}
                         return .hedgeDelayElapsed(node)
@@ -154,6 +165,18 @@ final class RequestProxy: Sendable {
             }
             return progress.rejection.map { .success($0) } ?? .failure(RequestProxy.noResponseProblem(progress))
         }.get()
+    }
+
+    /// Returns when a waiting read should no longer rely on `node`. Its silence proves nothing, so the read is hedged
+    /// only when the controller considers the node down.
+    private func monitor(_ node: NodeEndpoint) async -> Event {
+        while !caller.streams.shouldEnd {
+            do { try await Task.sleep(for: RequestProxy.monitorInterval) } catch { break }
+            guard await nodeSource().reachableNodes().contains(where: { $0.name == node.name }) else {
+                return .hedgeDelayElapsed(node)
+            }
+        }
+        return .failed(node, Problem.shuttingDown)
     }
 
     private func send(_ call: NodeCall, to node: NodeEndpoint) async -> Event {

@@ -55,17 +55,19 @@ public struct ClockOffsets: Sendable {
 
     /// Returns the clocks that differ from the majority by more than `toleranceMilliseconds`, among `nodes` and the
     /// controller. They are in the order of `nodes`, with the controller last. O(nodes log nodes).
-    public func deviations(of nodes: [NodeID], toleranceMilliseconds: Int) -> [Deviation] {
-        let offsets = nodes.compactMap { node in
+    /// - Parameter isControllerEmbedded: whether its clock is that of one of the nodes, and so must not count twice.
+    public func deviations(of nodes: [NodeID], isControllerEmbedded: Bool, toleranceMilliseconds: Int) -> [Deviation] {
+        var offsets: [(node: NodeID?, milliseconds: Int)] = nodes.compactMap { node in
             entries[node].map {
                 (node: node, milliseconds: max($0.highestOffset, $0.previousHighestOffset ?? $0.highestOffset))
             }
         }
-        let sortedOffsets = (offsets.map(\.milliseconds) + [0]).sorted()
+        if !isControllerEmbedded || offsets.isEmpty { offsets.append((nil, 0)) }
+        let sortedOffsets = offsets.map(\.milliseconds).sorted()
         let median = sortedOffsets[sortedOffsets.count / 2]
         let hasMajority = 2 * sortedOffsets.count { abs($0 - median) <= toleranceMilliseconds } > sortedOffsets.count
         let reference = hasMajority ? median : 0
-        return (offsets.map { (Optional($0.node), $0.milliseconds) } + [(nil, 0)]).compactMap { node, milliseconds in
+        return offsets.compactMap { node, milliseconds in
             guard abs(milliseconds - reference) > toleranceMilliseconds else { return nil }
             return Deviation(node: node, milliseconds: milliseconds - reference, hasMajority: hasMajority)
         }

@@ -1,6 +1,6 @@
 internal import CAssets
 
-/// The controller's web console: static files, compiled into the binary from `Assets`.
+/// The controller's web console: the files in `Assets` and the JavaScript client, compiled into the binary.
 ///
 /// All URLs are relative to the address that serves the console. It loads nothing from elsewhere and contains no inline
 /// script or style, so it works under `Content-Security-Policy: default-src 'self'` and behind any proxy prefix. It

@@ -15,6 +15,8 @@ public enum ClusterLevel {
     /// The oldest level that this binary speaks to other processes. A running node uses at least this level's formats,
     /// even while its map has a lower level.
     public static let oldestRunning = 11
+    /// The first level with cuts across partitions, verified listings and the cluster's time.
+    package static let cuts = 12
     /// The highest level that this binary supports.
-    public static let newest = 11
+    public static let newest = 12
 }

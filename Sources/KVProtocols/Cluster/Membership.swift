@@ -104,6 +104,11 @@ public struct Membership: Hashable, Sendable, Codable {
         hasEnoughMembers(available, policy: policy) { $0.read(of: $1) }
     }
 
+    /// Like `isReadQuorum`, without allocating.
+    package func hasReadQuorum(policy: ReplicationPolicy, where isAvailable: (NodeID) -> Bool) -> Bool {
+        hasEnoughMembers(where: isAvailable, policy: policy) { $0.read(of: $1) }
+    }
+
     /// Whether `available` is a write quorum of every active member set.
     public func isWriteQuorum(_ available: some Sequence<NodeID>, policy: ReplicationPolicy) -> Bool {
         hasEnoughMembers(available, policy: policy) { $0.write(of: $1) }
@@ -117,9 +122,14 @@ public struct Membership: Hashable, Sendable, Codable {
     private func hasEnoughMembers(
         _ available: some Sequence<NodeID>, policy: ReplicationPolicy, _ size: (Quorum, Int) -> Int
     ) -> Bool {
-        let available = Set(available)
+        hasEnoughMembers(where: Set(available).contains, policy: policy, size)
+    }
+
+    private func hasEnoughMembers(
+        where isAvailable: (NodeID) -> Bool, policy: ReplicationPolicy, _ size: (Quorum, Int) -> Int
+    ) -> Bool {
         func hasEnoughMembers(_ set: [NodeID], _ quorum: Quorum?) -> Bool {
-            set.count(where: available.contains) >= size(quorum ?? policy.quorum, set.count)
+            set.count(where: isAvailable) >= size(quorum ?? policy.quorum, set.count)
         }
         return hasEnoughMembers(members, quorum) && (previous.map { hasEnoughMembers($0, previousQuorum) } ?? true)
     }

@@ -103,6 +103,11 @@ extension Heartbeat {
                 partitions: Array($0.partitions.prefix(Slot.count)),
                 sinceFirst: clamp($0.sinceFirst), sinceLast: clamp($0.sinceLast))
         }
+        result.absences = absences?.suffix(Absence.maximumCount).map {
+            Absence(
+                nodes: Array($0.nodes.prefix(Limit.nodeCount)), sinceStart: clamp($0.sinceStart),
+                sinceEnd: $0.sinceEnd.map(clamp))
+        }
         result.backendChange?.percent = min(max(backendChange?.percent ?? 0, 0), 100)
         return result
     }

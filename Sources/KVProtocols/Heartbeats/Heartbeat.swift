@@ -118,8 +118,8 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     package var isLeaving: Bool?
     /// The checksum of the controller settings in the node's configuration file.
     package var settingsChecksum: UInt32?
-    /// The node's partial failures. `health.reasons` repeats their messages, for controllers that predate this field.
-    package var conditions: [NodeCondition]?
+    /// The node's partial failures.
+    package var conditions: [HealthFinding]?
     /// Problems that do not degrade the node. Each note completes a sentence that begins with the node's name.
     package var notes: [String]?
     /// The request size limits in the node's configuration. Absent before 0.6.0.
@@ -150,6 +150,11 @@ public struct Heartbeat: Hashable, Sendable, Codable {
     /// The partitions in which this node follows a leader whose heartbeats the controller is missing
     /// (`HeartbeatReply.silent`).
     package var following: [PartitionID]?
+    /// The node's recent and current periods without some replicas, oldest first.
+    package var absences: [Absence]?
+    /// Present if the node offers to keep a copy of the traffic history. Not empty while the node returns its copy to
+    /// a new controller.
+    package var history: [TrafficSample]?
 
     public struct Health: Hashable, Sendable, Codable {
         /// `false` if the node's storage has failed. The node is then treated as failed.
@@ -157,6 +162,8 @@ public struct Heartbeat: Hashable, Sendable, Codable {
         /// Human-readable sentences that explain why the node has failed or is limited, for example by a full disk. A
         /// limited node is degraded: it keeps its replicas but receives no new ones.
         public var reasons: [String]
+        /// The typed form of `reasons`; see `Heartbeat.findings`.
+        package internal(set) var findings: [HealthFinding]?
 
         public init(ok: Bool, reasons: [String] = []) {
             self.ok = ok
@@ -256,7 +263,7 @@ public struct Heartbeat: Hashable, Sendable, Codable {
         case bytesReserved = "bytes_reserved"
         case bytesFree = "bytes_free"
         case bytesForMoves = "bytes_for_moves"
-        case latency, notes, failures, following, unstable, limits
+        case latency, notes, failures, following, unstable, limits, absences, history
         case system
         case isUnconfirmed = "unconfirmed"
         case isCopy = "copy"
@@ -354,6 +361,12 @@ public struct HeartbeatReply: Hashable, Sendable, Codable {
     /// The response to a request to leave. Present if the controller has accepted the node and the heartbeat had
     /// `isLeaving`.
     package var departure: Departure?
+    /// The partitions that a recovery has lost, until they are restored.
+    package var lostPartitions: [Int]?
+    /// The time of that recovery, in milliseconds since 1970.
+    package var lostAt: Int?
+    /// The samples that the node's copy of the traffic history lacks.
+    package var history: [TrafficSample]?
 
     public init(
         verdict: Verdict, reason: String = "", cluster: UInt64, node: NodeID, map: ClusterMap? = nil,

@@ -35,3 +35,25 @@ public struct Traffic: Hashable, Sendable, Codable {
         stepMilliseconds.firstIndex { milliseconds <= $0 } ?? stepMilliseconds.count
     }
 }
+
+/// One point of a node's traffic history. The controller and some nodes exchange these, so that the history outlives
+/// each of their processes.
+package struct TrafficSample: Hashable, Sendable, Codable {
+    /// The maximum number of samples that are read from one message.
+    package static let maximumCount: Int = 32_768
+
+    package var node: NodeID
+    /// The index of the resolution, finest first.
+    package var scale: Int
+    /// The time in milliseconds since 1970, divided by the resolution's step.
+    package var bucket: Int
+    /// One value for each series; `nil` where it is unknown.
+    package var values: [Float?]
+
+    package init(node: NodeID, scale: Int, bucket: Int, values: [Float?]) {
+        self.node = node
+        self.scale = scale
+        self.bucket = bucket
+        self.values = values
+    }
+}

@@ -46,4 +46,11 @@ public struct Version: Hashable, Comparable, Sendable, Codable, CustomStringConv
     }
 
     public var description: String { "\(ballot).\(sequence)" }
+
+    /// The three numbers, each padded with zeros to 20 digits. These 60 digits compare as text in the order of the
+    /// versions, so a fencing token fits one text column in SQL. The store does not accept this form in conditions.
+    public var fixedWidth: String {
+        ["\(ballot.counter)", "\(ballot.node)", "\(sequence)"]
+            .map { String(repeating: "0", count: 20 - $0.count) + $0 }.joined()
+    }
 }

@@ -23,6 +23,26 @@ package struct AuditRecord: Hashable, Sendable, Codable {
     package var via: String?
     /// The raw value of an `Outcome`. It is a string because a later release may add outcomes.
     package var outcome: String
+    /// What the start or end of a snapshot restore applies to.
+    package var restore: Restore?
+
+    package struct Restore: Hashable, Sendable, Codable {
+        /// The key prefix; empty for all keys. Only its first `maximumLength` scalars are recorded.
+        package var prefix: String
+        /// The label of the partitions; `nil` for all of them.
+        package var partitions: String?
+        /// Whether the cluster has rejected some of the keys.
+        package var rejected: Bool
+
+        package init(prefix: String, partitions: String?, rejected: Bool) {
+            func limited(_ text: String) -> String {
+                String(String.UnicodeScalarView(text.unicodeScalars.prefix(AuditRecord.maximumLength)))
+            }
+            self.prefix = limited(prefix)
+            self.partitions = partitions.map(limited)
+            self.rejected = rejected
+        }
+    }
 
     package enum Outcome: String, Sendable {
         case ok, started, failed
@@ -58,9 +78,11 @@ package struct AuditRecord: Hashable, Sendable, Codable {
             guard text.unicodeScalars.count > Self.maximumLength else { return text }
             return String(String.UnicodeScalarView(text.unicodeScalars.prefix(Self.maximumLength - 1))) + "…"
         }
-        return AuditRecord(
+        var record = AuditRecord(
             id: truncate(id), timeMs: timeMs, action: truncate(action), target: truncate(target),
             token: token.map(truncate),
             client: truncate(client), via: via.map(truncate), outcome: truncate(outcome))
+        record.restore = restore.map { Restore(prefix: $0.prefix, partitions: $0.partitions, rejected: $0.rejected) }
+        return record
     }
 }

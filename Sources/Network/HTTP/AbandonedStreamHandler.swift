@@ -3,7 +3,7 @@ internal import NIOHTTP1
 
 /// Ends an event stream as soon as its client disconnects. Otherwise the stream would count against the stream limit
 /// for seconds, until sending its next heartbeat fails, and short watches such as those of lock waiters would exhaust
-/// that limit.
+/// that limit. Does the same for a waiting read.
 final class AbandonedStreamHandler: ChannelDuplexHandler {
     typealias InboundIn = NIOAny
     typealias OutboundIn = HTTPServerResponsePart
@@ -11,6 +11,13 @@ final class AbandonedStreamHandler: ChannelDuplexHandler {
     /// The task that serves the connection.
     var connectionTask: Task<Void, Never>?
     private var isStreaming = false
+    private var isInputClosed: Bool = false
+
+    /// Treats the current request like a stream until its response begins.
+    func beginWaiting(on channel: any Channel) {
+        isStreaming = true
+        if isInputClosed { channel.close(promise: nil) }
+    }
 
     func write(context: ChannelHandlerContext, data: NIOAny, promise: EventLoopPromise<Void>?) {
         switch unwrapOutboundIn(data) {
@@ -24,7 +31,9 @@ final class AbandonedStreamHandler: ChannelDuplexHandler {
 
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         context.fireUserInboundEventTriggered(event)
-        if isStreaming, event as? ChannelEvent == .inputClosed { context.close(promise: nil) }
+        guard event as? ChannelEvent == .inputClosed else { return }
+        isInputClosed = true
+        if isStreaming { context.close(promise: nil) }
     }
 
     func channelInactive(context: ChannelHandlerContext) {

@@ -19,7 +19,9 @@ package final class AuditedRequest {
     /// The paths that are not audited: single-key writes, reads that use POST, and traffic between the cluster's
     /// processes.
     private static let exemptPrefixes = ["/kv/", "/ttl/", "/internal/"]
-    private static let exemptPaths: Set<Substring> = ["/batch", "/txn", "/session", "/redis/describe"]
+    private static let exemptPaths: Set<Substring> = [
+        "/batch", "/txn", "/session", "/redis/describe", "/backup/cut", "/backup/scans",
+    ]
     private static let actionNames = [
         "POST /tokens": "token.add", "DELETE /tokens": "token.revoke", "POST /tokens/restore": "token.restore",
         "POST /join": "node.invite", "POST /alarm/acknowledge": "alarm.acknowledge", "PUT /policy": "policy.set",
@@ -55,6 +57,8 @@ package final class AuditedRequest {
     private var successOutcome: AuditRecord.Outcome = .ok
     /// The request's `prefix` parameter, which is a key prefix.
     private var prefix: String?
+    /// Set for the start and the end of a snapshot restore.
+    private var restore: AuditRecord.Restore?
     /// Whether the request is a prefix delete with a cursor, and so may continue an earlier request. This is not proof,
     /// because any client can forge a cursor.
     package var hasCursor: Bool = false
@@ -92,6 +96,9 @@ package final class AuditedRequest {
         }
         target = fields.joined(separator: " ")
         prefix = parameters["prefix"]
+        guard action.hasPrefix("snapshot.restore") else { return }
+        restore = AuditRecord.Restore(
+            prefix: prefix ?? "", partitions: parameters["partitions"], rejected: parameters["rejected"] ?? "0" != "0")
     }
 
     /// Whether the value of `clientHeader` has the length and the characters of an IP address with a port.
@@ -131,10 +138,11 @@ package final class AuditedRequest {
                     of: deletionID, now: Clocks.monotonicMilliseconds())
                 if hasSeenEarlierPage, hasCursor { return }
             }
-            if action.hasPrefix("snapshot.restore") { limitPrefix(to: request.grant) }
-            let record = AuditTrail.log(
+            if restore != nil { limitPrefix(to: request.grant) }
+            var record = AuditTrail.log(
                 action, target: target, token: token, client: client, via: forwarderAddress, outcome: outcome,
                 to: logger)
+            record.restore = restore
             if await !serverState.deliverAudit(record) { serverState.security.audit.enqueue(record) }
         }
         do {
@@ -153,7 +161,9 @@ package final class AuditedRequest {
         guard !(prefix ?? "").utf8.starts(with: grant.prefix) else { return }
         let otherFields = String(
             decoding: target.utf8.dropLast(prefix.map { "prefix=\($0)".utf8.count } ?? 0), as: UTF8.self)
-        let prefixField = "prefix=\(String(decoding: grant.prefix, as: UTF8.self))"
+        let allowed = String(decoding: grant.prefix, as: UTF8.self)
+        restore?.prefix = allowed
+        let prefixField = "prefix=\(allowed)"
         target =
             otherFields.isEmpty || otherFields.hasSuffix(" ")
             ? otherFields + prefixField : "\(otherFields) \(prefixField)"
@@ -162,8 +172,8 @@ package final class AuditedRequest {
     /// The outcome to record after `error`; `nil` if the request had no effect.
     private func outcome(after error: any Error) -> AuditRecord.Outcome? {
         guard let problem = error as? Problem, problem.outcome != .unknown else { return .unknown }
-        // A token that is limited to a prefix may not raise the version floor. The client continues its restore after
-        // that rejection, so the restore is recorded as started.
+        // A token that is limited to a prefix may not raise the version floor. The CLI of 0.6.0 writes its keys after
+        // that rejection, and the audit trail must not miss that restore.
         return action == "snapshot.restore" && problem.status == .forbidden ? .started : nil
     }
 

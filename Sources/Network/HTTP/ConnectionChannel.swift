@@ -47,10 +47,8 @@ struct ConnectionChannel: ServerChildChannel {
                 logger.debug("connection closed during setup", metadata: ["error": "\(error)"])
                 channel.close(promise: nil)
             }
-            let task = Task {
-                await withTaskExecutorPreference(LoopExecutor(channel.eventLoop)) {
-                    await base.handle(value: value, logger: logger)
-                }
+            let task = Task(executorPreference: LoopExecutor(channel.eventLoop)) {
+                await base.handle(value: value, logger: logger)
             }
             streamHandler.connectionTask = task
             return Value(channel: channel, task: task)

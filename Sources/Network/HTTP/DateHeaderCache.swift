@@ -12,6 +12,10 @@ final class DateHeaderCache: Sendable {
     }
 
     private let cached = Mutex(Cached())
+    private let milliseconds: @Sendable () -> UInt64
+
+    /// - Parameter now: the time in milliseconds since 1970.
+    init(now: @escaping @Sendable () -> UInt64 = { Clocks.wallMilliseconds() }) { milliseconds = now }
 
     var value: String { withCurrentValue { $0.text } }
 
@@ -19,7 +23,7 @@ final class DateHeaderCache: Sendable {
     var headerLines: [UInt8] { withCurrentValue { $0.headerLines } }
 
     private func withCurrentValue<Part: Sendable>(_ part: (borrowing Cached) -> Part) -> Part {
-        let now = time(nil)
+        let now = time_t(milliseconds() / 1_000)
         return cached.locked { cached in
             if cached.second != now {
                 let text = DateHeaderCache.formatted(now)
@@ -43,6 +47,3 @@ final class DateHeaderCache: Sendable {
             + "\(parts.tm_year + 1900) \(twoDigits(parts.tm_hour)):\(twoDigits(parts.tm_min)):\(twoDigits(parts.tm_sec)) GMT"
     }
 }
-
-/// The wall-clock time in milliseconds since 1970; used for expiry only.
-package func wallMilliseconds() -> UInt64 { Clocks.wallMilliseconds() }

@@ -1,6 +1,6 @@
 internal import HTTPTypes
 package import HummingbirdCore
-internal import KVLimits
+package import KVLimits
 package import KVSecurity
 package import NIOCore
 internal import Synchronization
@@ -37,17 +37,19 @@ package final class EventStreams: Sendable {
     package func stream(
         for client: Client, _ body: @escaping @Sendable (inout any ResponseBodyWriter) async throws -> Void
     ) throws(Problem) -> Response {
-        let permit: StreamLimit.Permit
-        do {
-            permit = try limit.acquirePermit(for: client.grant)
-        } catch {
-            throw .serviceUnavailable("too_many_streams", error.message)
-        }
+        let permit: StreamLimit.Permit = try acquirePermit(for: client.grant)
         return EventStreams.response { writer in
             defer { withExtendedLifetime(permit) {} }
             var checkingWriter: any ResponseBodyWriter = TokenCheckingWriter(
                 base: writer, isStillGranted: client.isStillGranted)
             do { try await body(&checkingWriter) } catch is TokenRevoked {}
+        }
+    }
+
+    /// - Throws: 503 if too many streams are open.
+    package func acquirePermit(for grant: Grant) throws(Problem) -> StreamLimit.Permit {
+        do { return try limit.acquirePermit(for: grant) } catch {
+            throw .serviceUnavailable("too_many_streams", error.message)
         }
     }
 

@@ -57,6 +57,7 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     private var isInputCloseDeferred = false
     /// The last accepted `Host` value, cached because the next request usually repeats it.
     private var acceptedHost: String?
+    private var lastToken: VerifiedToken?
     private var context: ChannelHandlerContext?
     /// The channel, cached because that is cheaper than getting it from the context each time.
     private var channel: (any Channel)?
@@ -205,9 +206,9 @@ final class FastPathHandler: ChannelDuplexHandler, RemovableChannelHandler {
     /// Whether the sender's token permits the request. If it does, sets `head.grant`. If not, the general path sends
     /// the error.
     private func authorize(_ head: inout RequestHead, _ route: Route) -> Bool {
-        guard let grant = serverState.security.authorize(head, route.access), connection.admit(for: grant) else {
-            return false
-        }
+        guard let grant = serverState.security.authorize(head, route.access, lastToken: &lastToken),
+            connection.admit(for: grant)
+        else { return false }
         head.grant = grant
         head.grant.address = remoteHost
         if let mark = head.internalMark { head.grant.writesInternalRecords = mark == "true" }

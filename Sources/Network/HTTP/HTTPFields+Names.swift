@@ -30,6 +30,8 @@ extension HTTPField {
     package static let eventStream = HTTPField(name: .contentType, value: "text/event-stream; charset=utf-8")
     package static let prometheus = HTTPField(name: .contentType, value: "text/plain; version=0.0.4; charset=utf-8")
     package static let connectionClose = HTTPField(name: .connection, value: "close")
+    /// For responses that a 304 does not prove to be unchanged in every byte, so that a cache must not reuse them.
+    package static let noStore = HTTPField(name: .cacheControl, value: "no-store")
 
     /// The security headers. They are sent with every response, including errors, because a browser must never
     /// interpret a stored value as a page or a script.

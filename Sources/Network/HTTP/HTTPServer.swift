@@ -23,6 +23,7 @@ package struct HTTPServer: Service {
     ///   - port: 0 selects any free port.
     ///   - hosts: the host names that clients may use for this server.
     ///   - responseBudget: the memory budget for responses. If `routes` has fast paths, pass the budget that they use.
+    ///   - now: the time for the `Date` header, in milliseconds since 1970, unless it is the machine's.
     ///   - clusterID: looks up the ID to compare `KV-Cluster-ID` with; returns `nil` without a cluster map.
     ///   - deliverAudit: adds an audit record to the event log. If it returns `false`, the next heartbeat carries the
     ///     record.
@@ -31,7 +32,8 @@ package struct HTTPServer: Service {
         host: String, port: Int, limits: HTTPServerLimits, hosts: AcceptedHosts = AcceptedHosts(),
         security: ServerSecurity, routes: Routes, responseBudget: MemoryBudget? = nil,
         eventLoopGroup: any EventLoopGroup,
-        logger: Logger, clusterID: @escaping @Sendable () async -> String? = { nil },
+        logger: Logger, now: (@Sendable () -> UInt64)? = nil,
+        clusterID: @escaping @Sendable () async -> String? = { nil },
         certificateGate: CertificateGate = CertificateGate(),
         deliverAudit: @escaping @Sendable (AuditRecord) async -> Bool = { _ in false },
         onBound: @escaping @Sendable (Int) async -> Void
@@ -48,7 +50,8 @@ package struct HTTPServer: Service {
                 requestBodyBudget: requestBodyBudget),
             security: security, responseBudget: responseBudget, requestBodyBudget: requestBodyBudget,
             clusterGuard: ClusterGuard(clusterID),
-            certificateGate: certificateGate, deliverAudit: deliverAudit)
+            certificateGate: certificateGate, deliverAudit: deliverAudit,
+            dateHeader: now.map(DateHeaderCache.init) ?? DateHeaderCache())
         self.eventLoopGroup = eventLoopGroup
         self.logger = logger
         self.onBound = onBound
@@ -136,8 +139,10 @@ package struct HTTPServer: Service {
         // Release the memory reserved for the response, because `ConnectionGuard` now accounts for the bytes that the
         // client has not read.
         request.responseLease.forceResize(to: 0)
+        // A waiting read counts as a watch, because its duration says nothing about the latency of reads.
         serverState.metrics.recordRequest(
-            metricsLabelIndex: metricsLabelIndex, status: response.status.code,
+            metricsLabelIndex: WaitParameter.isPresent(in: request) ? routes.find("/watch").label : metricsLabelIndex,
+            status: response.status.code,
             microseconds: UInt64((NIODeadline.now() - started).nanoseconds / 1_000))
         if request.body.hasUnreadBytes {
             let isReusable = try await request.body.discardRest()
@@ -169,9 +174,8 @@ package struct HTTPServer: Service {
                 throw Problem.tooManyConnections
             }
             if let access = serverState.security.access, let field = request.headers[.authorization] {
-                request.isStillGranted = { [grant = request.grant] in
-                    access.isStillValid(authorization: field, grant)
-                }
+                let token: VerifiedToken = VerifiedToken(authorization: field, grant: request.grant, access: access)
+                request.isStillGranted = { token.isStillValid }
             }
             try await route.inputs(of: request.method)?.check(request)
             let response = try await runRoute(&request, route, channel)

@@ -152,7 +152,7 @@ extension Problem {
         Problem(.serviceUnavailable, code, detail, outcome: .notApplied, headers: [.retryAfter: "1"])
     }
 
-    static let shuttingDown = serviceUnavailable("not_ready", "the server is shutting down; use another server")
+    package static let shuttingDown = serviceUnavailable("not_ready", "the server is shutting down; use another server")
 
     /// The response that is sent before an idle connection is closed. It has the same code as `bodyTooSlow`, because
     /// released clients already retry after that code.

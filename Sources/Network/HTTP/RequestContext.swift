@@ -3,6 +3,7 @@ internal import HummingbirdCore
 package import KVLimits
 package import KVSecurity
 package import NIOCore
+internal import NIOPosix
 
 /// One request on the general path, which runs in a task and handles every request that no `FastPath` accepts. Only
 /// that task may use the context.
@@ -18,13 +19,14 @@ package struct RequestContext {
     /// The client's `X-Request-Id`, or a generated one.
     package let id: String
     package let body: BodyReader
-    private let channel: any Channel
+    /// `nil` for a request of `InProcessServer`.
+    private let channel: (any Channel)?
     private let shutdownState: ShutdownState
     /// Whether long work should stop, because the server is shutting down or the connection is closed.
-    var shouldStop: Bool { shutdownState.isShuttingDown || !channel.isActive }
+    var shouldStop: Bool { shutdownState.isShuttingDown || channel?.isActive == false }
     /// The connection's event loop.
-    package var loop: any EventLoop { channel.eventLoop }
-    package var directStreamWriter: DirectStreamWriter? { DirectStreamWriter(channel) }
+    package var loop: any EventLoop { channel?.eventLoop ?? MultiThreadedEventLoopGroup.singleton.any() }
+    package var directStreamWriter: DirectStreamWriter? { channel.flatMap { DirectStreamWriter($0) } }
     /// The reservation for the response in the server's memory budget.
     package private(set) var responseLease: MemoryLease
     /// This server's request metrics.
@@ -45,7 +47,7 @@ package struct RequestContext {
     /// Whether the connection closes after the response.
     var closesConnection = false
 
-    init(_ request: Request, id: String, over channel: any Channel, serverState: SharedServerState) {
+    init(_ request: Request, id: String, over channel: (any Channel)?, serverState: SharedServerState) {
         self.channel = channel
         shutdownState = serverState.shutdownState
         method = request.head.method
@@ -76,6 +78,17 @@ package struct RequestContext {
         body.lease = MemoryLease(
             route.access == .clusterProcess ? serverState.clusterProcessBodyBudget : serverState.requestBodyBudget,
             readOnlyTokenName: grant.readOnlyTokenName)
+    }
+
+    /// From now until the response, the request's task is cancelled as soon as its client disconnects.
+    package func cancelOnDisconnect() {
+        guard let channel else { return }
+        // A closed connection has no handlers.
+        guard channel.isActive else { return withUnsafeCurrentTask { $0?.cancel() } }
+        let mark: @Sendable () -> Void = {
+            try? channel.pipeline.syncOperations.handler(type: AbandonedStreamHandler.self).beginWaiting(on: channel)
+        }
+        if channel.eventLoop.inEventLoop { mark() } else { channel.eventLoop.execute(mark) }
     }
 
     /// The media type of the body in lower case without its parameters; `nil` when the request names none.

@@ -7,7 +7,7 @@ package struct RequestHead: Sendable {
     /// The path as it was sent, neither decoded nor normalised.
     package let path: Substring
     /// The part after the first `?`, as it was sent.
-    package let query: Substring?
+    package var query: Substring?
     package internal(set) var accept: String?
     /// The `Host` field. Only `parse`, the fast path's parser, sets it.
     var host: String?

@@ -66,9 +66,16 @@ public struct ServerSecurity: Sendable {
 
     /// Determines the sender's permissions for a request on the fast path. Returns `nil` if the general path must
     /// respond with an error.
-    func authorize(_ head: RequestHead, _ required: RequiredAccess) -> Grant? {
+    /// - Parameter lastToken: the token of the connection's previous request, which the next one usually repeats.
+    func authorize(_ head: RequestHead, _ required: RequiredAccess, lastToken: inout VerifiedToken?) -> Grant? {
         guard let access else { return .everything }
-        guard let field = head.authorization, let grant = access.grantIfValid(authorization: field) else { return nil }
+        guard let field = head.authorization else { return nil }
+        if lastToken.map({ $0.matches(authorization: field) && $0.isStillValid }) != true {
+            lastToken = access.grantIfValid(authorization: field).map {
+                VerifiedToken(authorization: field, grant: $0, access: access)
+            }
+        }
+        guard let grant = lastToken?.grant else { return nil }
         do throws(Problem) {
             try required.check(grant, head.method)
             return grant
@@ -86,7 +93,7 @@ public struct ServerSecurity: Sendable {
             throw ServerSecurity.unauthorized(
                 "authentication is required; send a token in the header Authorization: Bearer TOKEN")
         } catch .invalid {
-            throw ServerSecurity.unauthorized("authentication failed: the token is invalid or has been revoked")
+            throw Problem.invalidToken
         } catch .tooManyFailures {
             throw Problem(
                 .tooManyRequests, "too_many_attempts",
@@ -96,9 +103,14 @@ public struct ServerSecurity: Sendable {
     }
 
     /// A response that makes browsers prompt for a user name and password. The password is the token.
-    private static func unauthorized(_ detail: String) -> Problem {
+    fileprivate static func unauthorized(_ detail: String) -> Problem {
         Problem(
             .unauthorized, "unauthorized", detail, outcome: .notApplied,
             headers: [.wwwAuthenticate: "Basic realm=\"kv\", charset=\"UTF-8\""])
     }
+}
+
+extension Problem {
+    package static let invalidToken: Problem = ServerSecurity.unauthorized(
+        "authentication failed: the token is invalid or has been revoked")
 }

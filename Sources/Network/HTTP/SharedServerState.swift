@@ -25,15 +25,17 @@ final class SharedServerState: Sendable {
     /// be sent with a heartbeat.
     let deliverAudit: @Sendable (AuditRecord) async -> Bool
     let requestIDs = RequestIDs()
-    let dateHeader = DateHeaderCache()
+    let dateHeader: DateHeaderCache
     let shutdownState = ShutdownState()
 
     init(
         limits: HTTPServerLimits, hosts: AcceptedHosts, metrics: RequestMetrics, security: ServerSecurity,
         responseBudget: MemoryBudget = MemoryBudget(), requestBodyBudget: MemoryBudget = MemoryBudget(),
         clusterGuard: ClusterGuard = ClusterGuard(), certificateGate: CertificateGate = CertificateGate(),
-        deliverAudit: @escaping @Sendable (AuditRecord) async -> Bool = { _ in false }
+        deliverAudit: @escaping @Sendable (AuditRecord) async -> Bool = { _ in false },
+        dateHeader: DateHeaderCache = DateHeaderCache()
     ) {
+        self.dateHeader = dateHeader
         self.limits = limits
         self.hosts = hosts
         self.metrics = metrics
@@ -48,7 +50,8 @@ final class SharedServerState: Sendable {
 
     func addCommonHeaders(_ headers: inout HTTPFields, requestID: String) {
         headers.append(contentsOf: HTTPField.securityHeaders)
-        headers.append(HTTPField(name: .date, value: dateHeader.value))
+        // A proxied response keeps the node's date, which is the cluster's time.
+        if headers[.date] == nil { headers.append(HTTPField(name: .date, value: dateHeader.value)) }
         headers.append(HTTPField(name: .requestID, value: requestID))
     }
 

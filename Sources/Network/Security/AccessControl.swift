@@ -40,6 +40,8 @@ public final class AccessControl: Sendable {
         var revokedTokenLog = RevokedTokenLog()
     }
 
+    /// Increases after every change of the valid tokens. It is never 0.
+    let generation: Atomic<UInt64> = Atomic(1)
     private let path: String
     /// The file's change stamp (`SecretFile.changeStamp`) from the first read, so that `watchTokenFile` detects a
     /// change that happened before it was called.
@@ -79,6 +81,9 @@ public final class AccessControl: Sendable {
     /// The report about this process's tokens that is sent to the controller.
     package var tokenReport: TokenReport { sources.locked { $0.report } }
 
+    /// The fingerprints of the revoked tokens that this process knows.
+    package var revokedFingerprints: [String] { sources.locked { $0.revokedFingerprints } }
+
     /// Immediately applies the ledger with which the controller responded to `tokenReport`. Does no I/O.
     /// - Parameter ledger: `nil` if the controller's response contained no ledger.
     package func receive(_ ledger: TokenLedger?) {
@@ -112,6 +117,7 @@ public final class AccessControl: Sendable {
                 $0.tokens = tokens
                 $0.revokedTokenLog.revokedFingerprints = revoked
             }
+            generation.add(1, ordering: .releasing)
         }
     }
 
@@ -167,7 +173,7 @@ public final class AccessControl: Sendable {
     }
 
     /// Compares in constant time.
-    private static func areEqual(_ one: [UInt8], _ other: [UInt8]) -> Bool {
+    static func areEqual(_ one: some Collection<UInt8>, _ other: some Collection<UInt8>) -> Bool {
         one.count == other.count && zip(one, other).reduce(0) { $0 | ($1.0 ^ $1.1) } == 0
     }
 

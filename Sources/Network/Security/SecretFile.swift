@@ -11,7 +11,7 @@ enum SecretFile {
     /// user has rewritten.
     static func write(_ content: Data, to path: String) throws {
         do {
-            try FileReplacement.write(Array(content), to: path, keepingPermissions: true)
+            try FileReplacement(sharedPath: path, .kept(newMode: 0o600)).commit(Array(content))
         } catch {
             throw SecurityError(path: error.path, error.message)
         }
@@ -34,6 +34,8 @@ enum SecretFile {
             guard descriptor >= 0 else { throw failure(file.path) }
             descriptors.append(descriptor)
         }
+        // Overlapping writers take turns, so that they cannot leave a mixed pair.
+        if let first = descriptors.first { Posix.waitForLock(first) }
         for (file, descriptor) in zip(files, descriptors) {
             guard Terminal.writeAll(Array(file.text.utf8), to: descriptor),
                 ftruncate(descriptor, off_t(file.text.utf8.count)) == 0

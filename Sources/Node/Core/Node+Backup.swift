@@ -36,18 +36,50 @@ extension Node: BackupSource {
             }
             switch step.state {
             case .complete, .busy, .lost, .overflowed: return step
-            case .waiting, .notLeader: break
+            case .waiting, .notLeader: if page.next == nil { page.state = step.state }
             case .scanning, .scanned:
                 page.records += step.records
                 (page.state, page.next, request.cursor) = (step.state, step.next, step.next)
                 bytes += step.records.reduce(0) { $0 + BackupReply.cost(of: $1) }
             }
-            let limit = page.state == .waiting ? deadline : began + Self.backupPageMilliseconds
+            let limit = page.next == nil ? deadline : began + Self.backupPageMilliseconds
             guard page.state != .scanned, bytes < Self.backupPageBytes, Clocks.monotonicMilliseconds() < limit else {
                 return page
             }
             // Sleeping leaves most of the leader's time to clients.
             do { try await Task.sleep(for: .milliseconds(step.next == nil ? 20 : 1)) } catch { return page }
+        }
+    }
+
+    public func cutBackup(_ id: BackupID) async -> BackupCutResult {
+        let end: UInt64 = Clocks.monotonicMilliseconds() + Self.peerRequestTimeoutMilliseconds
+        var attempt: CutAttempt?
+        repeat {
+            attempt = await withCheckedContinuation { [previous = attempt] continuation in
+                core.run { core in
+                    guard let core else { return continuation.resume(returning: nil) }
+                    core.cutBackup(
+                        id, after: previous, deadline: core.context.now + Self.peerRequestTimeoutMilliseconds
+                    ) {
+                        continuation.resume(returning: $0)
+                    }
+                }
+            }
+        } while attempt?.unavailable == [] && attempt?.broken != [] && Clocks.monotonicMilliseconds() < end
+        for group in attempt?.pages ?? [] {
+            guard let leader = group.leader else { continue }
+            let failed: [PartitionID] = group.partitions.filter { attempt?.unavailable.contains($0) == true }
+            if !failed.isEmpty { core.enqueue(.invalidateLeader(leader, failed)) }
+        }
+        return attempt?.backupResult ?? .failed(unavailable: [])
+    }
+
+    public func pollBackup(_ id: BackupID, ends: Bool) async -> [PartitionID] {
+        await withCheckedContinuation { continuation in
+            core.run { core in
+                guard let core else { return continuation.resume(returning: []) }
+                core.pollBackup(id, ends: ends) { continuation.resume(returning: $0) }
+            }
         }
     }
 

@@ -140,7 +140,7 @@ extension Node {
         if let map = reply.map,
             let identity = await performOnCore({ self.heartbeatExchange.install(map, in: $0) }) ?? nil
         {
-            systemAccess.updatePeers(from: map, excluding: reply.node)
+            publish(map, as: reply.node)
             if identity.incarnation != report.identity?.incarnation { network.update(identity: identity) }
         }
         return step == .accepted ? responded : .resend

@@ -4,7 +4,7 @@ import KVPeers
 /// The consequences of missing links: the health reasons that operators see, and whether this node can serve at all.
 extension Node {
     /// Returns one health reason for each link that has been missing for longer than a node takes to start.
-    func linkReasons(_ report: CoreReport) -> [HealthReason] {
+    func linkReasons(_ report: CoreReport) -> [HealthFinding] {
         let lastingFailures = network.failures.filter(\.isLasting)
         guard !lastingFailures.isEmpty else { return [] }
         var reasons = lastingFailures.prefix(Self.maximumListedLinks).map { failure in
@@ -17,12 +17,12 @@ extension Node {
         if lastingFailures.count > Self.maximumListedLinks {
             reasons.append("\(lastingFailures.count - Self.maximumListedLinks) more links are missing")
         }
-        let missing = reasons.map { HealthReason("link_down", $0) }
-        return isIsolatedFromPeers(report) ? [HealthReason(Self.isolatedCondition)] + missing : missing
+        let missing = reasons.map { HealthFinding(.linkDown, $0) }
+        return isIsolatedFromPeers(report) ? [Self.isolatedCondition] + missing : missing
     }
 
     private static let maximumListedLinks = 8
-    static let isolatedCondition = NodeCondition(
+    static let isolatedCondition = HealthFinding(
         .isolated, "this node cannot reach any peer and is not the leader of any partition")
 
     /// Whether clients should use other nodes, because this node can reach no peer and is not the leader of any

@@ -6,8 +6,11 @@ import Synchronization
 
 extension Node: NodeService {
     public var name: String { settings.name }
+    public var level: Int { knownLevel.load(ordering: .relaxed) }
     public var maximumValueLength: Int { settings.maximumValueLength }
     public var hasOnePartition: Bool { settings.partitions == 1 }
+    public var clusterTime: UInt64 { clusterClock.milliseconds() }
+    public func expiry(afterMilliseconds ttl: UInt64) -> UInt64 { clusterClock.expiry(afterMilliseconds: ttl) }
 
     static let peerRequestTimeoutMilliseconds: UInt64 = 2_000
 

@@ -8,6 +8,13 @@ extension Node {
         return await core.report().map(status(from:)) ?? stoppedStatus
     }
 
+    public func mayBeIsolatedOrBlocked() async -> Bool {
+        if watchdog.reportIfBlocked != nil { return true }
+        // Both conditions are necessary for `isIsolatedFromPeers`.
+        guard network.failures.contains(where: \.isLasting) else { return false }
+        return await core.perform { $0.peers.connected.isEmpty } ?? false
+    }
+
     private func status(from report: CoreReport) -> NodeStatus {
         let reasons = healthReasons(report)
         let peerCount = (report.map?.nodes.count ?? 1) - 1
@@ -30,37 +37,37 @@ extension Node {
                 NodeStatus.Counter(
                     name: $0.name, help: "Statistic of the \(label.name) backend.", value: $0.value)
             }, gauges: gauges(report))
-        status.reasonCodes = reasons.map(\.code)
+        status.reasonCodes = reasons.map(\.code.rawValue)
         status.conditions = report.storageHealth.conditions + (isIsolated ? [Self.isolatedCondition] : [])
         status.stallMilliseconds = report.storageHealth.longestStallMilliseconds
         status.clusterID = report.map?.cluster
         (status.backendName, status.histograms) = (label.name, histograms(report.latency))
-        status.bytesReusable = min(backend?.bytesReusable ?? 0, status.bytesOnDisk)
+        status.bytesReusable = backend?.reportedReusableBytes ?? 0
         return status
     }
 
     /// Returns the node's health problems, with causes before their effects.
-    private func healthReasons(_ report: CoreReport) -> [HealthReason] {
+    private func healthReasons(_ report: CoreReport) -> [HealthFinding] {
         var reasons = report.storageReasons
-        func add(_ code: String, _ message: String) { reasons.append(HealthReason(code, message)) }
+        func add(_ code: ReasonCode, _ message: String) { reasons.append(HealthFinding(code, message)) }
         func partitions(_ count: some BinaryInteger) -> String { count == 1 ? "1 partition" : "\(count) partitions" }
-        if let distrustReason = controllerSession.distrustMessage { add("controller_ignored", distrustReason) }
+        if let distrustReason = controllerSession.distrustMessage { add(.controllerIgnored, distrustReason) }
         if report.recoveryFence > report.map?.epoch ?? 0 {
-            add("recovery_unfinished", "a cluster recovery was started but not finished; run `kv recover` again")
+            add(.recoveryUnfinished, "a cluster recovery was started but not finished; run `kv recover` again")
         }
-        if report.isShuttingDown { add("stopping", "the node is stopping and transferring leadership") }
+        if report.isShuttingDown { add(.stopping, "the node is stopping and transferring leadership") }
         if let rejection = report.rejectionReason {
-            add("node_rejected", "the controller rejected this node: \(rejection)")
+            add(.nodeRejected, "the controller rejected this node: \(rejection)")
         }
-        if report.isRolledBack, report.rejectionReason == nil { add("node_rejected", ClusterState.rollbackReason) }
-        if report.leftBehind != nil { add("left_behind", ClusterState.leftBehindReason) }
-        if report.map == nil { add("no_map", "no cluster map yet: waiting for the controller") }
+        if report.isRolledBack, report.rejectionReason == nil { add(.nodeRejected, ClusterState.rollbackReason) }
+        if report.leftBehind != nil { add(.leftBehind, ClusterState.leftBehindReason) }
+        if report.map == nil { add(.noMap, "no cluster map yet: waiting for the controller") }
         reasons += linkReasons(report)
         if report.leaderlessReplicaCount > 0 {
-            add("no_leader", "no known leader for \(partitions(report.leaderlessReplicaCount))")
+            add(.noLeader, "no known leader for \(partitions(report.leaderlessReplicaCount))")
         }
         if let pass = report.lastScrub, pass.unreadable > 0 {
-            add("scrub_unreadable", "the scrub could not read \(partitions(pass.unreadable)) completely")
+            add(.scrubUnreadable, "the scrub could not read \(partitions(pass.unreadable)) completely")
         }
         return reasons
     }
@@ -79,7 +86,7 @@ extension Node {
             isReady: false, reasons: ["the node is stopping"], replicas: 0, leading: 0, leaderless: 0,
             connectedPeers: 0, peers: 0, keys: 0, bytesOnDisk: 0, bytesFree: 0, overlayBytes: 0, journalDurable: 0,
             counters: [], backendMetrics: [])
-        status.reasonCodes = ["stopping"]
+        status.reasonCodes = [ReasonCode.stopping.rawValue]
         status.backendName = label.name
         return status
     }

@@ -1,4 +1,3 @@
-import Dispatch
 package import KVProtocols
 import KVSystem
 import KVPeers
@@ -19,16 +18,6 @@ extension Node {
 
 /// Connects the controller's thread with the node's event loop and peer links.
 final class SystemPartitionAccess: SystemPartition {
-    private final class Waiter: Sendable {
-        let response = Mutex(SystemResponse.unknown)
-        let done = DispatchSemaphore(value: 0)
-
-        func finish(_ value: SystemResponse) {
-            response.locked { $0 = value }
-            done.signal()
-        }
-    }
-
     private let core: CoreLoop
     private let statusBoard: SystemStatusBoard
     private let network: any PeerTransport
@@ -43,15 +32,16 @@ final class SystemPartitionAccess: SystemPartition {
     var status: SystemStatus { statusBoard.status }
 
     func run(_ request: SystemRequest) -> SystemResponse {
-        let waiter = Waiter()
+        // Not a semaphore, whose timeout follows the wall clock.
+        let response = Monitor<SystemResponse?>(nil)
+        let finish: @Sendable (SystemResponse) -> Void = { value in response.update { $0 = value } }
         let command = CoreCommand.perform { core in
-            guard let core else { return waiter.finish(.rejected) }
-            core.systemReplica.submit(request, completion: waiter.finish)
+            guard let core else { return finish(.rejected) }
+            core.systemReplica.submit(request, completion: finish)
         }
         guard core.enqueue(command) else { return .rejected }
         // This wait has its own timeout, because a blocked event loop cannot enforce the request's timeout.
-        _ = waiter.done.wait(timeout: .now() + .milliseconds(Int(SystemRequests.timeout) + 500))
-        return waiter.response.locked { $0 }
+        return response.wait(milliseconds: Int(SystemRequests.timeout) + 500) { $0 } ?? .unknown
     }
 
     func transferLeadership(to node: NodeID) {

@@ -15,6 +15,7 @@ import Synchronization
 public final class Node: Sendable {
     let settings: NodeSettings
     let core: CoreLoop
+    let clusterClock: ClusterClock
     let network: any PeerTransport
     let controller: any ControllerLink
     let stopNoticeLink: StopNoticeLink
@@ -30,6 +31,8 @@ public final class Node: Sendable {
     let createdAt: UInt64 = Clocks.monotonicMilliseconds()
     let latencyWindow = Mutex(LatencyWindow())
     let systemAccess: SystemPartitionAccess
+    /// A copy of `ClusterState.level` for other threads.
+    let knownLevel = Atomic(ClusterLevel.oldestRunning)
 
     /// Opens the storage in the data directory and starts the core. The directory must belong to this node and cluster.
     /// - Parameters:
@@ -64,6 +67,7 @@ public final class Node: Sendable {
         self.logger = logger
         self.network = network
         self.core = core
+        clusterClock = storage.clock.cluster
         watchInbox = WatchInbox { core.run { _ in } }
         controllerSession = ControllerSession(directory: directory, positionAtStart: journalPositionAtStart)
         heartbeatExchange = HeartbeatExchange(
@@ -72,15 +76,23 @@ public final class Node: Sendable {
         let statusBoard = SystemStatusBoard(map: stored.map, clock: .system)
         systemAccess = SystemPartitionAccess(core: core, statusBoard: statusBoard, network: network)
         if let map = stored.map {
-            systemAccess.updatePeers(from: map, excluding: stored.identity.node)
+            publish(map, as: stored.identity.node)
         }
         core.start { [heartbeatTimer, watchInbox] in
             NodeCore(
                 settings: settings, storage: storage, stored: stored, links: network,
-                logger: logger, diskProbe: DiskProbe(directory: "\(directory.path)/.kv", logger: logger),
+                logger: logger, clock: storage.clock,
+                diskProbe: DiskProbe(directory: "\(directory.path)/.kv", logger: logger),
                 statusBoard: statusBoard, applicationMailbox: core.run, watchInbox: watchInbox,
                 requestHeartbeat: { heartbeatTimer.wakeEarly() })
         }
+    }
+
+    /// Passes a map that the core has adopted to the parts that run outside the core.
+    func publish(_ map: ClusterMap, as node: NodeID) {
+        knownLevel.store(max(map.level, ClusterLevel.oldestRunning), ordering: .relaxed)
+        network.update(level: level)
+        systemAccess.updatePeers(from: map, excluding: node)
     }
 
     /// Serves until the surrounding task is cancelled, then stops cleanly: other replicas take over the node's

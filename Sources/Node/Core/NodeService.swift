@@ -6,10 +6,18 @@ public import KVReplication
 public protocol NodeService: BackupSource {
     /// The node's name in the configuration.
     var name: String { get }
+    /// The cluster level, as far as this node knows (`ClusterLevel`).
+    var level: Int { get }
     /// The maximum length in bytes of a value that a client may write.
     var maximumValueLength: Int { get }
     /// Whether the cluster has only one partition, which then holds all keys.
     var hasOnePartition: Bool { get }
+    /// The cluster's time, which decides expiry, in milliseconds since 1970. Never waits.
+    var clusterTime: UInt64 { get }
+
+    /// The expiry time for a write whose TTL starts now. Submit the write immediately: if the node is starting and then
+    /// finds that its clock was wrong, it rejects the write.
+    func expiry(afterMilliseconds ttl: UInt64) -> UInt64
 
     /// Runs one operation on the leader of its key, locally or on another node, within `timeoutMilliseconds`. If an
     /// election is in progress, the operation waits for the new leader. `completion` is called once with the outcome,
@@ -54,10 +62,15 @@ public protocol NodeService: BackupSource {
 
     /// A summary for health, metrics and the start page. Costs O(partitions).
     func status() async -> NodeStatus
+
+    /// Returns `false` if `status` would report neither isolation nor a blocked event loop. It is much cheaper.
+    func mayBeIsolatedOrBlocked() async -> Bool
 }
 
 extension NodeService {
+    public var level: Int { ClusterLevel.newest }
     public var hasOnePartition: Bool { false }
+    public func expiry(afterMilliseconds ttl: UInt64) -> UInt64 { clusterTime + ttl }
 
     public func submit(
         _ operations: [(id: Int, operation: Operation)], timeoutMilliseconds: Int,
@@ -67,6 +80,8 @@ extension NodeService {
             submit(operation, timeoutMilliseconds: timeoutMilliseconds) { completion(id, $0) }
         }
     }
+
+    public func mayBeIsolatedOrBlocked() async -> Bool { true }
 
     /// Does nothing. A watch that resumes from an event ID that refers to a checkpoint then starts with a reset.
     public func save(checkpoint: WatchCursor, as id: UInt64) {}
@@ -111,6 +126,8 @@ public struct ListRequest: Hashable, Sendable {
     /// Whether the page may include uncommitted keys from the partitions whose committed keys could not be listed. This
     /// takes effect only while a disk in the cluster is full.
     package var acceptsUncommitted = false
+    /// Whether the page must be from one moment. A caller that joins several pages gains nothing from that.
+    package var needsOneMoment: Bool = true
     /// The parts of the page that the caller does not need. A node may return them anyway, except as `KeyCounter`
     /// specifies.
     package var trimming = ListTrimming()
@@ -235,6 +252,8 @@ public struct ListReply: Hashable, Sendable {
     /// The number of keys that the leaders counted instead of returning them. Each leader stops at another key, so the
     /// number is useful only if `resumeAfter` is `nil` or a single partition was listed.
     package var keyCount: Int = 0
+    /// Whether the page shows the partitions that it covers at one moment.
+    package var isOneMoment: Bool = false
 
     public init(entries: [Entry], resumeAfter: Key?, incomplete: [PartitionID]) {
         self.entries = entries
@@ -281,112 +300,5 @@ public struct ReplicasReply: Hashable, Sendable {
         self.partition = partition
         self.leader = leader
         self.replicas = replicas
-    }
-}
-
-/// A node's own view of its status.
-public struct NodeStatus: Hashable, Sendable {
-    public var name: String
-    /// The node's ID; `nil` until the controller has assigned one.
-    public var id: NodeID?
-    public var clusterName: String
-    /// The cluster's ID; `nil` while the node has no cluster map.
-    package var clusterID: UInt64?
-    public var mapEpoch: UInt64
-    /// The backend's type in the configuration, such as `lmdb` or `plugin`.
-    public var backend: String
-    /// Whether the node is ready to serve. It is `false` if the node cannot make writes durable, or has not joined a
-    /// cluster yet.
-    public var isReady: Bool
-    /// Human-readable descriptions of problems; empty if the node is healthy.
-    public var reasons: [String]
-    /// The stable code of each element of `reasons`, in the same order.
-    public var reasonCodes: [String] = []
-    /// The number of partitions that have a replica on this node.
-    public var replicas: Int
-    /// The number of partitions that this node leads.
-    public var leading: Int
-    /// The number of partitions that have a replica on this node, but no leader known to this node.
-    public var leaderless: Int
-    /// The number of other nodes to which this node has a link.
-    public var connectedPeers: Int
-    /// The number of other nodes in the cluster map.
-    public var peers: Int
-    public var keys: UInt64
-    public var bytesOnDisk: UInt64
-    public var bytesFree: UInt64
-    /// The size of the write buffer: the writes that have not been flushed to the backend.
-    public var overlayBytes: Int
-    /// The position up to which the journal is durable.
-    public var journalDurable: UInt64
-    /// Counters since the start of the process. Their names consist of `a-z0-9_` and lack the `kv_` prefix.
-    public var counters: [Counter]
-    /// Backend-specific statistics.
-    public var backendMetrics: [Counter]
-    /// Metrics that can rise and fall. Their names consist of `a-z0-9_` and lack the `kv_` prefix.
-    public var gauges: [Counter]
-    /// The problems in `reasons` that are also available in structured form: stalls, quarantined replicas and
-    /// isolation.
-    package var conditions: [NodeCondition] = []
-    /// The duration of the longest disk stall in progress.
-    package var stallMilliseconds: UInt64 = 0
-    /// The name that the backend gives itself (`BackendLabel.name`), which differs from its type only for a plugin;
-    /// `nil` means the same as `backend`.
-    package var backendName: String?
-    /// The space in the backend's files that it can reuse; at most `bytesOnDisk`.
-    package var bytesReusable: UInt64 = 0
-    package var histograms: [Histogram] = []
-
-    /// A histogram of durations since the start of the process. Its name lacks the `kv_` prefix and the unit.
-    package struct Histogram: Hashable, Sendable {
-        package var name: String
-        package var help: String
-        package var durations: DurationHistogram
-
-        package init(name: String, help: String, durations: DurationHistogram) {
-            self.name = name
-            self.help = help
-            self.durations = durations
-        }
-    }
-
-    public struct Counter: Hashable, Sendable {
-        public var name: String
-        public var help: String
-        public var value: UInt64
-
-        public init(name: String, help: String, value: UInt64) {
-            self.name = name
-            self.help = help
-            self.value = value
-        }
-    }
-
-    public init(
-        name: String, id: NodeID?, clusterName: String, mapEpoch: UInt64, backend: String, isReady: Bool,
-        reasons: [String], replicas: Int, leading: Int, leaderless: Int, connectedPeers: Int, peers: Int,
-        keys: UInt64, bytesOnDisk: UInt64, bytesFree: UInt64, overlayBytes: Int, journalDurable: UInt64,
-        counters: [Counter], backendMetrics: [Counter], gauges: [Counter] = []
-    ) {
-        self.name = name
-        self.id = id
-        self.clusterName = clusterName
-        self.mapEpoch = mapEpoch
-        self.backend = backend
-        self.isReady = isReady
-        self.reasons = reasons
-        self.replicas = replicas
-        self.leading = leading
-        self.leaderless = leaderless
-        self.connectedPeers = connectedPeers
-        self.peers = peers
-        self.keys = keys
-        self.bytesOnDisk = bytesOnDisk
-        self.bytesFree = bytesFree
-        self.overlayBytes = overlayBytes
-        self.journalDurable = journalDurable
-        self.counters = counters
-        self.backendMetrics = backendMetrics
-        self.gauges = gauges
     }
 }

@@ -11,9 +11,10 @@ internal import NIOCore
 /// The endpoints that `kv snapshot` uses.
 struct BackupEndpoints {
     let service: KeyService
+    let access: AccessControl?
 
-    /// `GET /backup` returns the number of partitions, the cluster level of the data, and
-    /// whether the client may call `POST /restore/floor`.
+    /// `GET /backup` returns the number of partitions, the cluster level of the data, whether the client may call
+    /// `POST /restore/floor`, and the revocations that belong in a snapshot of all keys.
     func describe(_ request: RequestContext) async throws -> Response {
         try request.requireMethod(.get, .head)
         _ = try parameters(of: request, known: [])
@@ -24,16 +25,18 @@ struct BackupEndpoints {
                 partitions: map.partitions.count,
                 isAvailable: true,
                 mayRaiseVersions: service.backups.mayRaiseVersions(request.grant),
-                level: max(map.level, ClusterLevel.oldestRunning)))
+                level: max(map.level, ClusterLevel.oldestRunning),
+                revoked: request.grant.prefix.isEmpty ? access?.revokedFingerprints : nil))
     }
 
     /// `GET /backup/page` returns the next page of a partition's point-in-time scan.
     func page(_ request: RequestContext) async throws -> Response {
         try request.requireMethod(.get, .head)
-        let query = try parameters(of: request, known: ["partition", "id", "prefix", "cursor"])
+        let query = try parameters(of: request, known: ["partition", "id", "prefix", "cursor", "pass"])
         let backupRequest = BackupRequest(
             id: UInt64(try query.requiredInteger("id", in: 0...Int.max)), prefix: query.bytes("prefix") ?? [],
-            cursor: try query.text("cursor").map(Self.parseCursor))
+            cursor: try query.text("cursor").map(Self.parseCursor),
+            pass: try query.integer("pass", in: 0...Int(UInt32.max)).map { UInt32($0) })
         let reply = try await service.backups.page(
             of: try query.requiredInteger("partition", in: 0...Slot.count - 1), backupRequest, as: request.grant,
             lease: request.responseLease
@@ -47,10 +50,37 @@ struct BackupEndpoints {
             }
         let bytes = try BackupPage.encode(
             state, cursor: reply.next.map { "\($0.scan)-\($0.offset)" }, counter: reply.next?.scan.ballot.counter,
-            records: reply.records)
+            cut: reply.cut, records: reply.records)
         return Response(
             status: .ok, headers: [.contentType: "application/octet-stream"],
             body: .inPieces(ByteBuffer(bytes: bytes)))
+    }
+
+    /// `POST /backup/cut` takes a cut across the partitions of a backup.
+    func cut(_ request: RequestContext) async throws -> Response {
+        try request.requireMethod(.post)
+        switch try await service.backups.cut(backupID(of: request), as: request.grant) {
+        case .passed(let cuts):
+            let ordered: [String] = cuts.sorted { $0.key < $1.key }.map(\.value.description)
+            return try JSON.response(BackupCutDocument(cuts: ordered, unavailable: []))
+        case .failed(let unavailable):
+            return try JSON.response(BackupCutDocument(cuts: nil, unavailable: unavailable.map { Int($0.rawValue) }))
+        }
+    }
+
+    /// `GET /backup/scans` keeps the scans of a backup alive, and `DELETE` ends them.
+    func scans(_ request: RequestContext) async throws -> Response {
+        try request.requireMethod(.get, .head, .delete)
+        let ends: Bool = request.method == .delete
+        let urgent: [PartitionID] = try await service.backups.poll(backupID(of: request), ends: ends, as: request.grant)
+        return ends
+            ? Response(status: .noContent) : try JSON.response(BackupStatus(urgent: urgent.map { Int($0.rawValue) }))
+    }
+
+    private func backupID(of request: RequestContext) throws -> BackupID {
+        let query: QueryParameters = try parameters(of: request, known: ["id", "prefix"])
+        return BackupID(
+            number: UInt64(try query.requiredInteger("id", in: 0...Int.max)), prefix: query.bytes("prefix") ?? [])
     }
 
     /// `POST /restore/floor` sets a lower bound for the ballot counter (the first component) of a partition's future

@@ -101,7 +101,8 @@ struct BatchEndpoint: FastPath {
                     guard name == "operations" else {
                         throw json.error("unknown field \"\(name)\"; expected operations")
                     }
-                    items = try NamedOperation.parseList(&json, upTo: ServiceLimits.maximumBatchOperations, bodyLimits)
+                    items = try NamedOperation.parseList(
+                        &json, upTo: ServiceLimits.maximumBatchOperations, bodyLimits, for: service)
                 }
                 guard let items else { throw json.error("the field \"operations\" is missing") }
                 return items

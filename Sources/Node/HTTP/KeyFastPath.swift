@@ -32,7 +32,7 @@ struct KeyFastPath: FastPath {
             if let limit = request.bodyLimit(bodyLimits), body.readableBytes > limit {
                 throw .bodyTooLarge(limit: limit)
             }
-            let operation = try request.parseOperation(body)
+            let operation = try request.parseOperation(body, for: service)
             let responder = Responder(
                 service: service, request: request, operation: operation,
                 readOnlyTokenName: head.grant.readOnlyTokenName,

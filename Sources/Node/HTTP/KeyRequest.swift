@@ -20,7 +20,7 @@ struct KeyRequest {
     let key: Key
     private(set) var accept: String?
     let ifMatch: String?
-    let ifNoneMatch: String?
+    var ifNoneMatch: String?
     /// The media type of the body.
     private let mediaType: String?
     let timeout: Int
@@ -70,22 +70,20 @@ struct KeyRequest {
         }
         let verbParameters =
             switch verb {
-            case .get: ["consistency", "raw"]
+            case .get: ["consistency", "raw", "wait"]
             case .put: ["ttl", "expires_at", "keep_ttl", "trace"]
             case .delete, .increment: [String]()
             }
         let query = try QueryParameters(queryText, allowed: verbParameters + ["node", "timeout"])
+        try query.rejectWait()
         timeout = try query.timeout()
         isLocal = try query.parseIsLocalRead(service)
         isTraced = try query.boolean("trace") ?? false
         if try query.boolean("raw") == true { accept = "application/octet-stream" }
         ttl = query.bytes("ttl")
         expiresAt = try query.integer("expires_at", in: 0...Int.max).map { UInt64($0) }
-        if let expiresAt, expiresAt < KeyRequest.earliestExpiry {
-            throw .badRequest(
-                "bad_parameter",
-                "expires_at is in milliseconds since 1970, so \(expiresAt) would delete the key; "
-                    + KeyRequest.advice(forEarlyExpiry: expiresAt))
+        if let problem = expiresAt.flatMap(KeyRequest.problem(withExpiry:)) {
+            throw .badRequest("bad_parameter", problem)
         }
         if expiresAt != nil, ttl != nil || ValueBody.isJSON(mediaType) {
             throw .badRequest(
@@ -98,6 +96,13 @@ struct KeyRequest {
                 "the keep_ttl parameter cannot be combined with ttl, expires_at or a JSON body" + KeyRequest.rawBodyHint
             )
         }
+    }
+
+    /// Why `expires_at` cannot have this value; `nil` if it can.
+    static func problem(withExpiry time: UInt64) -> String? {
+        guard time < earliestExpiry else { return nil }
+        return "expires_at is in milliseconds since 1970, so \(time) would delete the key; "
+            + advice(forEarlyExpiry: time)
     }
 
     private static func advice(forEarlyExpiry number: UInt64) -> String {
@@ -141,7 +146,7 @@ struct KeyRequest {
 
     /// Parses the body.
     /// - Throws: 400 or 415 for an invalid body or condition.
-    func parseOperation(_ body: ByteBuffer) throws(Problem) -> Operation {
+    func parseOperation(_ body: ByteBuffer, for service: KeyService) throws(Problem) -> Operation {
         switch verb {
         case .get: return .get(key)
         case .delete: return .delete(key, try Condition(ifMatch: ifMatch, ifNoneMatch: ifNoneMatch))
@@ -149,13 +154,13 @@ struct KeyRequest {
             let condition = try Condition(ifMatch: ifMatch, ifNoneMatch: ifNoneMatch)
             let body = try ValueBody(body, type: mediaType, queryTTL: ttl)
             let expiry: UInt64 =
-                keepsExpiry || body.keepsExpiry ? Operation.keptExpiry : expiresAt ?? TimeToLive.expiry(body.ttl)
+                keepsExpiry || body.keepsExpiry ? Operation.keptExpiry : expiresAt ?? service.expiry(ttl: body.ttl)
             return .put(key, value: body.value, expiresAt: expiry, condition)
-        case .increment: return try parseIncrement(body)
+        case .increment: return try parseIncrement(body, for: service)
         }
     }
 
-    private func parseIncrement(_ body: ByteBuffer) throws(Problem) -> Operation {
+    private func parseIncrement(_ body: ByteBuffer, for service: KeyService) throws(Problem) -> Operation {
         guard body.readableBytes > 0 else { return .increment(key, by: 1) }
         do {
             return try body.withJSON { (json: inout JSONScanner) throws(JSONError) in
@@ -168,7 +173,7 @@ struct KeyRequest {
                     default: throw json.error("unknown field \"\(name)\"; expected by or ttl")
                     }
                 }
-                return Operation.increment(key, by: by, expiresAt: TimeToLive.expiry(valueFields.ttl))
+                return Operation.increment(key, by: by, expiresAt: service.expiry(ttl: valueFields.ttl))
             }
         } catch {
             throw .malformedJSON(error)
@@ -179,6 +184,11 @@ struct KeyRequest {
 extension QueryParameters {
     func timeout() throws(Problem) -> Int {
         try integer("timeout", in: ServiceLimits.timeoutRange) ?? ServiceLimits.defaultTimeout
+    }
+
+    /// `WaitParameter` has taken the parameter from the query, unless its name is percent-encoded.
+    func rejectWait() throws(Problem) {
+        if bytes("wait") != nil { throw WaitParameter.invalid }
     }
 
     /// Whether the client requested a local read, which uses only this node's replicas. Also calls `checkNode`.

@@ -16,30 +16,55 @@ struct KeysEndpoint {
     }
 
     let service: KeyService
+    let waitingReads: WaitingReads
 
     func respond(_ request: RequestContext) async throws -> Response {
         try request.requireMethod(.get, .head, .delete)
         if request.method == .delete { return try await PrefixEndpoint(service: service).delete(request) }
-        return try await page(request.query, as: request.grant, lease: request.responseLease).response
+        if let wait = try WaitParameter(request) {
+            return try await waitingReads.respond(request, wait, for: subject(of: request, wait))
+        }
+        let (_, hash, response) = try await page(parse(request.query), as: request.grant, lease: request.responseLease)
+        let isKnown: Bool = Observation.tags(in: request.headers[.ifNoneMatch]).contains(Observation.tag(of: hash)[...])
+        return (isKnown ? response.notModified : response).response
     }
 
-    private func page(_ text: Substring?, as grant: Grant, lease: MemoryLease) async throws(Problem) -> PreparedResponse
+    private func subject(of request: RequestContext, _ wait: WaitParameter) throws(Problem) -> WaitGroup.Subject {
+        let query: ListingQuery = try parse(wait.otherParameters)
+        guard !query.isLocal else { throw .cannotWait(with: "consistency=local") }
+        guard !query.acceptsPartial else { throw .cannotWait(with: "partial=true") }
+        return WaitGroup.Subject(
+            watch: WatchRequest(prefix: query.prefix, values: false, after: nil), covers: { query.reaches($0) },
+            read: { [grant = request.grant] () throws(Problem) in
+                let lease = MemoryLease(service.responseBudget, readOnlyTokenName: grant.readOnlyTokenName)
+                let (listing, hash, response) = try await page(query, as: grant, lease: lease)
+                var observation = Observation(listing, hash: hash, response: response)
+                observation.response?.lease = lease
+                return observation
+            })
+    }
+
+    private func page(_ query: ListingQuery, as grant: Grant, lease: MemoryLease) async throws(Problem)
+        -> (listing: Listing, hash: UInt64, response: PreparedResponse)
     {
-        let (query, includesValues) = try parse(text)
         let listing: Listing
         do { listing = try await service.list(query, as: grant, lease: lease) } catch { throw Problem(error) }
         let bytes = listing.entries.reduce(0) { $0 + ($1.record.value?.count ?? 0) }
-        let body = await WorkOffloading.run(bytes: bytes) { listing.body(includesValues) }
-        return PreparedResponse(.ok, contentType: .json, body: body)
+        let (body, hash) = await WorkOffloading.run(bytes: bytes) {
+            (listing.body(query.includesValues), listing.hash(query.includesValues))
+        }
+        let tag = HTTPField(name: .eTag, value: "W/\"\(Observation.tag(of: hash))\"")
+        return (listing, hash, PreparedResponse(.ok, contentType: .json, fields: [tag, .noStore], body: body))
     }
 
-    private func parse(_ text: Substring?) throws(Problem) -> (ListingQuery, includesValues: Bool) {
+    private func parse(_ text: Substring?) throws(Problem) -> ListingQuery {
         let query = try QueryParameters(
             text,
             allowed: [
                 "prefix", "start", "end", "delimiter", "limit", "cursor", "values", "preview", "node", "consistency",
-                "match", "partial",
+                "match", "partial", "wait",
             ])
+        try query.rejectWait()
         let preview = try query.integer("preview", in: ServiceLimits.previewLengthRange)
         let includesValues = try query.boolean("values") ?? (preview != nil)
         var listingQuery = ListingQuery(
@@ -50,7 +75,7 @@ struct KeysEndpoint {
             isLocal: try query.parseIsLocalRead(service), range: try Self.range(query))
         listingQuery.pattern = try Self.pattern(query)
         listingQuery.acceptsPartial = try query.boolean("partial") ?? false
-        return (listingQuery, includesValues)
+        return listingQuery
     }
 
     private static func pattern(_ query: QueryParameters) throws(Problem) -> KeyPattern? {
@@ -83,7 +108,7 @@ struct KeysEndpoint {
 extension KeysEndpoint: FastPath {
     var maximumBodyLength: Int { 0 }
 
-    func handles(_ head: RequestHead) -> Bool { head.method == .get }
+    func handles(_ head: RequestHead) -> Bool { head.method == .get && !WaitParameter.isPresent(in: head.query) }
 
     func respond(
         _ head: RequestHead, body: ByteBuffer, requestID: String, on loop: any EventLoop,
@@ -93,7 +118,7 @@ extension KeysEndpoint: FastPath {
             let lease = MemoryLease(service.responseBudget, readOnlyTokenName: head.grant.readOnlyTokenName)
             var response: PreparedResponse
             do throws(Problem) {
-                response = try await page(head.query, as: head.grant, lease: lease)
+                response = try await page(parse(head.query), as: head.grant, lease: lease).response
                 try lease.requireTotal(response.body.count)
                 response.lease = lease
             } catch {
@@ -106,6 +131,21 @@ extension KeysEndpoint: FastPath {
 }
 
 extension Listing {
+    /// The hash for the page's `ETag`. It omits what can change without a write that the client cares about: versions,
+    /// expiry times, and the cursor's position, which depends on deleted keys. Nodes of all releases must agree on it.
+    fileprivate func hash(_ includesValues: Bool) -> UInt64 {
+        var hash = SipHash(key0: UInt64(entries.count), key1: next == nil ? 0 : 1)
+        for index in entries.indices {
+            hash.absorb(entries[index].key.bytes)
+            guard includesValues else { continue }
+            hash.absorb(UInt64(truncatingIfNeeded: valueSizes[index]))
+            hash.absorb(entries[index].record.value ?? [])
+        }
+        for group in groups { hash.absorb(group) }
+        for partition in unavailablePartitions.sorted() { hash.absorb(UInt64(partition.rawValue)) }
+        return hash.finish()
+    }
+
     fileprivate func body(_ includesValues: Bool) -> [UInt8] {
         var json = JSONWriter(capacity: 64 + entries.count * 64)
         json.beginObject()

@@ -13,23 +13,23 @@ struct NamedOperation: Sendable {
     let operation: Operation
 
     static func parseList(
-        _ json: inout JSONScanner, upTo limit: Int, _ bodyLimits: BodyLimits
+        _ json: inout JSONScanner, upTo limit: Int, _ bodyLimits: BodyLimits, for service: KeyService
     ) throws(JSONError) -> [NamedOperation] {
         var items: [NamedOperation] = []
         try json.array { (json) throws(JSONError) in
             guard items.count < limit else { throw json.error("the list has more than \(limit) operations") }
-            items.append(try NamedOperation(&json, bodyLimits))
+            items.append(try NamedOperation(&json, bodyLimits, for: service))
         }
         return items
     }
 
-    private init(_ json: inout JSONScanner, _ bodyLimits: BodyLimits) throws(JSONError) {
+    private init(_ json: inout JSONScanner, _ bodyLimits: BodyLimits, for service: KeyService) throws(JSONError) {
         let start = json.offset
         var name: String?
         var bytes: [UInt8]?
         var valueFields = ValueFields()
         var delta: Int64?
-        var keepsExpiry: Bool = false
+        var options = WriteOptions()
         try json.object { (field, json) throws(JSONError) in
             switch field {
             case "by": delta = try json.integer()
@@ -37,11 +37,10 @@ struct NamedOperation: Sendable {
             case "key": bytes = try json.string()
             default:
                 if try valueFields.read(field, &json) { return }
-                guard field == "keep_ttl" else {
-                    throw json.error(
-                        "unknown field \"\(field)\"; expected op, key, value, encoding, ttl, keep_ttl or by")
-                }
-                keepsExpiry = try json.boolean()
+                if try options.read(field, &json) { return }
+                throw json.error(
+                    "unknown field \"\(field)\"; expected op, key, value, encoding, ttl, keep_ttl, expires_at, "
+                        + "if_version, if_absent or by")
             }
         }
         guard let name, let bytes else { throw json.error("an operation needs \"op\" and \"key\"", at: start) }
@@ -53,24 +52,24 @@ struct NamedOperation: Sendable {
         if valueFields.ttl != nil, name == "get" || name == "delete" {
             throw json.error("only a put or an increment accepts \"ttl\"", at: start)
         }
-        if keepsExpiry, name != "put" || valueFields.ttl != nil {
-            throw json.error("only a put without \"ttl\" accepts \"keep_ttl\"", at: start)
+        if let problem = options.problem(for: name, hasTTL: valueFields.ttl != nil) {
+            throw json.error(problem, at: start)
         }
         self.name = name
         self.key = key
         switch (name, value) {
         case ("increment", nil):
-            operation = .increment(key, by: delta ?? 1, expiresAt: TimeToLive.expiry(valueFields.ttl))
+            operation = .increment(key, by: delta ?? 1, expiresAt: service.expiry(ttl: valueFields.ttl))
         case ("get", nil): operation = .get(key)
-        case ("delete", nil): operation = .delete(key, .none)
+        case ("delete", nil): operation = .delete(key, options.condition)
         case ("put", let value?):
             guard value.count <= bodyLimits.maximumValueBytes else {
                 throw json.error(
                     "the value is too large: it has \(value.count) bytes, and the limit is \(bodyLimits.maximumValueBytes)",
                     at: start)
             }
-            let expiry: UInt64 = keepsExpiry ? Operation.keptExpiry : TimeToLive.expiry(valueFields.ttl)
-            operation = .put(key, value: value, expiresAt: expiry, .none)
+            let expiry: UInt64 = options.expiry ?? service.expiry(ttl: valueFields.ttl)
+            operation = .put(key, value: value, expiresAt: expiry, options.condition)
         case ("put", nil): throw json.error("a put needs a value", at: start)
         case ("get", _), ("delete", _), ("increment", _):
             throw json.error("\"\(name)\" does not accept a value", at: start)
@@ -79,7 +78,54 @@ struct NamedOperation: Sendable {
     }
 }
 
+/// The fields of an operation that only some writes accept.
+private struct WriteOptions {
+    private var keepsExpiry: Bool = false
+    private var expiresAt: UInt64?
+    private var version: Version?
+    private var mustBeAbsent: Bool = false
+
+    var expiry: UInt64? { keepsExpiry ? Operation.keptExpiry : expiresAt }
+    var condition: Condition { version.map { .version([$0]) } ?? (mustBeAbsent ? .absent : .none) }
+
+    /// Returns `false` if `name` is not one of these fields.
+    mutating func read(_ name: String, _ json: inout JSONScanner) throws(JSONError) -> Bool {
+        let start: Int = json.offset
+        switch name {
+        case "keep_ttl": keepsExpiry = try json.boolean()
+        case "if_absent": mustBeAbsent = try json.boolean()
+        case "if_version": version = try json.version()
+        case "expires_at":
+            let time = UInt64(clamping: try json.integer())
+            if let problem = KeyRequest.problem(withExpiry: time) { throw json.error(problem, at: start) }
+            expiresAt = time
+        default: return false
+        }
+        return true
+    }
+
+    func problem(for operation: String, hasTTL: Bool) -> String? {
+        if keepsExpiry, operation != "put" || hasTTL { return "only a put without \"ttl\" accepts \"keep_ttl\"" }
+        if expiresAt != nil, operation != "put" || hasTTL || keepsExpiry {
+            return "only a put without \"ttl\" or \"keep_ttl\" accepts \"expires_at\""
+        }
+        if mustBeAbsent, operation != "put" || version != nil {
+            return "only a put without \"if_version\" accepts \"if_absent\""
+        }
+        if version != nil, operation != "put", operation != "delete" {
+            return "only a put or a delete accepts \"if_version\""
+        }
+        return nil
+    }
+}
+
 extension JSONScanner {
+    mutating func version() throws(JSONError) -> Version {
+        let start: Int = offset
+        if let version = Version(try text()) { return version }
+        throw error("the version is invalid; use the \"version\" field of a response", at: start)
+    }
+
     func key(_ bytes: [UInt8], at start: Int) throws(JSONError) -> Key {
         do {
             return try Key(validating: bytes)

@@ -34,8 +34,7 @@ public struct NodeHTTPServer: Service {
         eventLoopGroup: any EventLoopGroup, logger: Logger, onBound: @escaping @Sendable (Int) async -> Void = { _ in }
     ) {
         let service = KeyService(
-            node: service, maximumWatches: maximumStreams, maximumResponseBytes: limits.maximumResponseBytes,
-            now: wallMilliseconds)
+            node: service, maximumWatches: maximumStreams, maximumResponseBytes: limits.maximumResponseBytes)
         self.init(
             sharing: service, host: host, port: port, limits: limits, hosts: hosts, security: security,
             maximumBodyLength: maximumBodyLength, usesFastPath: usesFastPath, eventLoopGroup: eventLoopGroup,
@@ -52,11 +51,13 @@ public struct NodeHTTPServer: Service {
     ) {
         self.service = service
         let routes = Routes(
-            service, controllerURL: controllerURL, maximumBodyLength: maximumBodyLength, usesFastPath: usesFastPath)
+            service, access: security.access, controllerURL: controllerURL, maximumBodyLength: maximumBodyLength,
+            usesFastPath: usesFastPath)
         server = HTTPServer(
             host: host, port: port, limits: limits, hosts: hosts, security: security, routes: routes,
             responseBudget: service.responseBudget,
             eventLoopGroup: eventLoopGroup, logger: logger,
+            now: { service.clusterTime },
             clusterID: { await service.status().clusterID.map { String($0) } },
             // `clusterMap()` throws only if the node has no cluster map yet.
             certificateGate: CertificateGate(clusterNodes: { (try? await service.backups.clusterMap())?.nodes ?? [] }),

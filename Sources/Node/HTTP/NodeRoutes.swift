@@ -1,5 +1,6 @@
 internal import HTTPTypes
 internal import HummingbirdCore
+internal import KVDocuments
 internal import KVHTTP
 internal import KVSecurity
 internal import KVService
@@ -8,16 +9,20 @@ extension Routes {
     /// The routes of a node.
     /// - Parameter usesFastPath: `false` sends every request through the general path, which gives the same responses
     ///   but uses more CPU time.
-    init(_ service: KeyService, controllerURL: String?, maximumBodyLength: Int?, usesFastPath: Bool) {
+    init(
+        _ service: KeyService, access: AccessControl?, controllerURL: String?, maximumBodyLength: Int?,
+        usesFastPath: Bool, loss: @escaping @Sendable () -> LossDocument? = { nil }
+    ) {
         let bodyLimits = BodyLimits(service.valueLimits, maximumBodyLength: maximumBodyLength)
-        let key = KeyEndpoint(service: service, bodyLimits: bodyLimits)
-        let keys = KeysEndpoint(service: service)
+        let waitingReads = WaitingReads(service: service)
+        let key = KeyEndpoint(service: service, bodyLimits: bodyLimits, waitingReads: waitingReads)
+        let keys = KeysEndpoint(service: service, waitingReads: waitingReads)
         let batch = BatchEndpoint(service: service, bodyLimits: bodyLimits)
         let transaction = TransactionEndpoint(service: service, bodyLimits: bodyLimits)
         let replicas = ReplicasEndpoint(service: service)
         let watch = WatchEndpoint(service: service)
-        let status = StatusEndpoints(service: service, controllerURL: controllerURL)
-        let backups = BackupEndpoints(service: service)
+        let status = StatusEndpoints(service: service, controllerURL: controllerURL, loss: loss)
+        let backups = BackupEndpoints(service: service, access: access)
         let readOrWrite = RequiredAccess.read(otherMethods: .write)
         let routes: [Route] = [
             Route(
@@ -47,6 +52,12 @@ extension Routes {
             Route("/watch", label: "watch", access: readOrWrite, inputs: [.get: .lastEventID], respond: watch.respond),
             Route("/backup", label: "backup", access: readOrWrite, respond: backups.describe),
             Route("/backup/page", label: "backup", access: readOrWrite, respond: backups.page),
+            Route(
+                "/backup/cut", label: "backup", access: .read(otherMethods: .read), inputs: [.post: []],
+                respond: backups.cut),
+            Route(
+                "/backup/scans", label: "backup", access: .read(otherMethods: .read), inputs: [.get: [], .delete: []],
+                respond: backups.scans),
             Route(
                 "/backup/report", label: "backup", access: .read(otherMethods: .read), inputs: [.post: []],
                 respond: backups.report),

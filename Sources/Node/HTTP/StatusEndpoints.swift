@@ -11,6 +11,7 @@ internal import NIOCore
 struct StatusEndpoints {
     let service: KeyService
     let controllerURL: String?
+    let loss: @Sendable () -> LossDocument?
 
     func ready(_ request: RequestContext) async throws -> Response {
         let status = await service.status()
@@ -38,17 +39,14 @@ struct StatusEndpoints {
         document.conditions = Self.conditions(of: status)
         document.reasonCodes = status.reasonCodes
         document.controller = controllerURL
+        document.lost = loss()
         document.backendName = status.backendName ?? status.backend
         document.clusterID = status.clusterID.map { String($0) }
         return try JSON.response(document, status: status.isReady ? .ok : .serviceUnavailable)
     }
 
-    private static func conditions(of status: NodeStatus) -> [ConditionDocument]? {
-        guard !status.conditions.isEmpty else { return nil }
-        return status.conditions.map {
-            ConditionDocument(
-                code: $0.code.rawValue, node: status.name, message: $0.message, durationMs: $0.milliseconds)
-        }
+    private static func conditions(of status: NodeStatus) -> [HealthFinding]? {
+        status.conditions.isEmpty ? nil : status.conditions.map { $0.about(status.name) }
     }
 
     func metrics(_ request: RequestContext) async throws -> Response {
@@ -65,7 +63,7 @@ struct StatusEndpoints {
         text.gauge("kv_ready", "1 when the node is ready to serve requests.", status.isReady ? 1 : 0)
         text.gauge("kv_problems", "Problems that the node reports in /health.", status.reasons.count)
         text.family("kv_node_condition", "1 while the node has this condition.", "gauge")
-        for code in NodeCondition.Code.exportedAsMetrics {
+        for code in ReasonCode.exportedAsMetrics {
             let isActive = status.conditions.contains { $0.code == code }
             text.sample("kv_node_condition", "node=\"\(name)\",code=\"\(code.rawValue)\"", isActive ? 1 : 0)
         }

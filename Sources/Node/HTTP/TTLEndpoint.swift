@@ -28,19 +28,19 @@ struct TTLEndpoint {
             guard case .value(let record) = try StatusMapping.success(of: result, to: .get(key)) else {
                 throw StatusMapping.unexpectedResultProblem
             }
-            return Self.response(key, record.version, expiresAt: record.expiresAt, leader: result.leader)
+            return response(key, record.version, expiresAt: record.expiresAt, leader: result.leader)
         }
         let condition = try Condition(ifMatch: request.headers[.ifMatch], ifNoneMatch: nil)
         var expiresAt: UInt64 = 0
         if request.method == .put {
-            expiresAt = TimeToLive.expiry(
-                try Self.ttl(in: try await request.body.collect(upTo: Self.maximumBodyLength)))
+            expiresAt = service.expiry(
+                ttl: try Self.ttl(in: try await request.body.collect(upTo: Self.maximumBodyLength)))
         }
         let result = try await service.setExpiry(
             of: key, to: expiresAt, condition, timeout: timeout, as: request.grant, lease: request.responseLease)
         let success = try StatusMapping.success(of: result, to: .put(key, value: [], expiresAt: expiresAt, condition))
         guard case .written(_, let version, _, _, _) = success else { throw StatusMapping.unexpectedResultProblem }
-        return Self.response(key, version, expiresAt: expiresAt, leader: result.leader)
+        return response(key, version, expiresAt: expiresAt, leader: result.leader)
     }
 
     private static func ttl(in body: ByteBuffer) throws(Problem) -> Double {
@@ -59,7 +59,7 @@ struct TTLEndpoint {
         }
     }
 
-    private static func response(_ key: Key, _ version: Version, expiresAt: UInt64, leader: String?) -> Response {
+    private func response(_ key: Key, _ version: Version, expiresAt: UInt64, leader: String?) -> Response {
         var json = JSONWriter(capacity: key.bytes.count + 128)
         json.beginObject()
         json.name("key")
@@ -70,7 +70,7 @@ struct TTLEndpoint {
         if expiresAt == 0 {
             json.null()
         } else {
-            json.raw(Array(String(TimeToLive.remaining(until: expiresAt)).utf8))
+            json.raw(Array(String(service.remainingTTL(until: expiresAt)).utf8))
             json.name("expires_at")
             json.integer(expiresAt)
         }

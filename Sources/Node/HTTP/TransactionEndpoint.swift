@@ -58,7 +58,7 @@ struct TransactionEndpoint: FastPath {
             let query = try QueryParameters(query, allowed: ["timeout", "node"])
             try query.checkNode(service)
             let timeout = try query.timeout()
-            let parsedBody = try TransactionBody(body, bodyLimits)
+            let parsedBody = try TransactionBody(body, bodyLimits, for: service)
             let transaction = parsedBody.transaction
             let finish = { @Sendable (result: Result<Outcome, ServiceError>) in
                 let outcome: Outcome
@@ -122,17 +122,17 @@ struct TransactionBody {
     private(set) var then: [NamedOperation] = []
     private(set) var otherwise: [NamedOperation] = []
 
-    init(_ buffer: ByteBuffer, _ bodyLimits: BodyLimits) throws(Problem) {
+    init(_ buffer: ByteBuffer, _ bodyLimits: BodyLimits, for service: KeyService) throws(Problem) {
         do {
             self = try buffer.withJSON { (json: inout JSONScanner) throws(JSONError) in
-                try TransactionBody(&json, bodyLimits)
+                try TransactionBody(&json, bodyLimits, for: service)
             }
         } catch {
             throw .malformedJSON(error)
         }
     }
 
-    private init(_ json: inout JSONScanner, _ bodyLimits: BodyLimits) throws(JSONError) {
+    private init(_ json: inout JSONScanner, _ bodyLimits: BodyLimits, for service: KeyService) throws(JSONError) {
         try json.object { (name, json) throws(JSONError) in
             switch name {
             case "if":
@@ -144,10 +144,11 @@ struct TransactionBody {
                     comparisons.append(try Self.parseComparison(&json))
                 }
             case "then":
-                then = try NamedOperation.parseList(&json, upTo: ServiceLimits.maximumTransactionOperations, bodyLimits)
+                then = try NamedOperation.parseList(
+                    &json, upTo: ServiceLimits.maximumTransactionOperations, bodyLimits, for: service)
             case "else":
                 otherwise = try NamedOperation.parseList(
-                    &json, upTo: ServiceLimits.maximumTransactionOperations, bodyLimits)
+                    &json, upTo: ServiceLimits.maximumTransactionOperations, bodyLimits, for: service)
             default: throw json.error("unknown field \"\(name)\"; expected if, then or else")
             }
         }
@@ -162,11 +163,7 @@ struct TransactionBody {
             let fieldOffset = json.offset
             switch name {
             case "key": bytes = try json.string()
-            case "version":
-                guard let version = Version(String(decoding: try json.string(), as: UTF8.self)) else {
-                    throw json.error("the version is invalid; use the \"version\" field of a response", at: fieldOffset)
-                }
-                expected.append(.version(version))
+            case "version": expected.append(.version(try json.version()))
             case "absent", "exists":
                 expected.append(try json.boolean() == (name == "exists") ? .present : .absent)
             case "value", "encoding": _ = try valueFields.read(name, &json)

@@ -58,7 +58,7 @@ package protocol PartitionReader: AnyObject {
 package protocol ApplicationHost: AnyObject {
     /// The monotonic time of the event loop's current iteration, in milliseconds.
     var now: UInt64 { get }
-    /// The wall-clock time of the event loop's current iteration, in milliseconds since 1970.
+    /// The cluster's time in the event loop's current iteration, in milliseconds since 1970.
     var wallMilliseconds: UInt64 { get }
     /// The reader for use on the event loop. It blocks on the backend, so avoid it while `areReadsSlow`.
     var reader: any PartitionReader { get }

@@ -25,6 +25,26 @@ public struct BackupCursor: Hashable, Sendable {
     package var isStart: Bool { scan == .zero }
 }
 
+/// Identifies the scans of one backup from one moment. The prefix is a part of it, because the client's permissions
+/// are checked against the prefix.
+public struct BackupID: Hashable, Sendable {
+    public var number: UInt64
+    public var prefix: [UInt8]
+
+    public init(number: UInt64, prefix: [UInt8]) {
+        self.number = number
+        self.prefix = prefix
+    }
+}
+
+/// The result of taking a cut for a backup.
+public enum BackupCutResult: Hashable, Sendable {
+    /// The first excluded version of each partition.
+    case passed([PartitionID: Version])
+    /// `unavailable` has the partitions that have no leader, or whose leader lacks a finished copy or did not respond.
+    case failed(unavailable: [PartitionID])
+}
+
 /// Requests the next records of a partition's point-in-time scan. Repeating a request is harmless.
 public struct BackupRequest: Hashable, Sendable {
     /// A random ID that the client picks for each attempt, so that a repeated first request does not start a second
@@ -35,14 +55,20 @@ public struct BackupRequest: Hashable, Sendable {
     public var cursor: BackupCursor?
     /// The number of records that the client has received, which the leader may discard.
     public var acknowledged: UInt64
+    /// Set for a scan that tracks changes, which needs `ClusterLevel.cuts`. All partitions then share one `id`. A
+    /// higher number discards the cut and begins a pass over the changed keys or, without a cursor, a new scan.
+    public var pass: UInt32?
 
     /// Creates a request that acknowledges all records before `cursor`.
-    public init(id: UInt64, prefix: [UInt8], cursor: BackupCursor?) {
+    public init(id: UInt64, prefix: [UInt8], cursor: BackupCursor?, pass: UInt32? = nil) {
+        self.pass = pass
         self.id = id
         self.prefix = prefix
         self.cursor = cursor
         acknowledged = cursor?.offset ?? 0
     }
+
+    public var backupID: BackupID { BackupID(number: id, prefix: prefix) }
 }
 
 public struct BackupReply: Hashable, Sendable {
@@ -67,12 +93,16 @@ public struct BackupReply: Hashable, Sendable {
     }
 
     public var state: State
-    /// The next records, in no particular order. A scan returns each key at most once.
+    /// The next records, in no particular order. Only a scan that tracks changes repeats keys or returns
+    /// tombstones, and a later record then replaces an earlier one.
     public var records: [KeyRecord]
     /// The position after `records`; `nil` without a scan.
     public var next: BackupCursor?
+    /// The cut to which a `complete` pass belongs, if any.
+    public var cut: Version?
 
-    public init(_ state: State, records: [KeyRecord] = [], next: BackupCursor? = nil) {
+    public init(_ state: State, records: [KeyRecord] = [], next: BackupCursor? = nil, cut: Version? = nil) {
+        self.cut = cut
         self.state = state
         self.records = records
         self.next = next

@@ -10,6 +10,8 @@ public enum PeerMessage: Sendable {
     case reply(id: UInt64, PeerReply)
     /// A message for detecting a rolled-back data directory.
     case journal(JournalMessage)
+    /// A message by which nodes agree on the time.
+    case time(TimeMessage)
 }
 
 /// The messages by which nodes detect a rolled-back data directory.
@@ -53,11 +55,20 @@ public enum PeerRequest: Hashable, Sendable {
     /// Runs an operation on the partition's leader. A recipient that is not the leader rejects the operation. The
     /// timeout is the remainder of the client's timeout.
     case operation(PartitionID, Operation, timeoutMilliseconds: UInt32)
+    /// Like `operation` with a get, from a follower that has confirmed the leader and the key's version.
+    case confirmedGet(PartitionID, Key, ReadConfirmation, timeoutMilliseconds: UInt32)
     /// Requests that the recipient forward the operation to the leader, because the sender has no link to the leader.
     case detour(PartitionID, Operation, timeoutMilliseconds: UInt32)
     /// Lists the keys of these partitions, which the recipient leads: at most `limit` keys, in ascending order across
     /// all the partitions.
     case list([PartitionID], prefix: [UInt8], after: Key?, limit: UInt32, values: Bool, ListTrimming = .init())
+    /// Round 1 of a cut across partitions: reads the subject in these partitions, which the recipient leads, and holds
+    /// later commits for at most `limit` milliseconds.
+    indirect case hold([PartitionID], limit: UInt32, HoldSubject)
+    /// Round 2 of a cut across partitions.
+    indirect case release(HoldRelease)
+    /// Requests that a follower repeat the scans of a listing, for the partitions that the sender leads.
+    case confirmScans([ScanClaim], prefix: [UInt8])
     /// Stores a watch checkpoint. There is no reply.
     case saveCursor(checkpoint: UInt64, [UInt8])
     /// Requests a watch checkpoint.
@@ -66,6 +77,8 @@ public enum PeerRequest: Hashable, Sendable {
     case replica(PartitionID, Key)
     /// Continues a point-in-time scan of a partition that the recipient leads.
     case backup(PartitionID, BackupRequest)
+    /// Keeps the recipient's scans of a backup alive, or ends them.
+    case backupStatus(BackupID, ends: Bool)
     /// Raises the leader's ballot counter, and with it the versions of later writes. The outcome is `.barrierPassed`
     /// once the counter has reached the given value.
     case versionFloor(PartitionID, UInt64)
@@ -97,10 +110,17 @@ public enum PeerReply: Hashable, Sendable {
     /// all keys were examined, or `nil` if no keys follow. `resumeAfter` may be greater than the last entry's key, and
     /// the page may have no entries.
     case list([KeyRecord], resumeAfter: Key?, unavailable: [PartitionID], TrimmedParts = .init())
+    /// The ID of a new hold, and the requested partitions in which it began.
+    case held(id: UInt64, [HeldPartition])
+    indirect case released(HoldResult)
+    /// The partitions in which the sender has the digest and the versions of a `confirmScans` request.
+    case scansConfirmed([PartitionID])
     /// An encoded watch checkpoint; empty if the node does not have the checkpoint.
     case cursor([UInt8])
     case replica(ReplicaReply)
     case backup(BackupReply)
+    /// The partitions whose changes the client should download now, because the sender is short of memory.
+    case backupStatus(urgent: [PartitionID])
     case application([UInt8])
     /// The changes, in order within each partition. `reached` has the watcher's new position in the requested
     /// partitions; it omits the partitions on which the node cannot report yet. `lost` lists the

@@ -15,6 +15,9 @@ public protocol PeerTransport: PeerLinks {
     /// Replaces the list of peers, which may include the node itself.
     func update(peers: [PeerAddress])
 
+    /// Sets the cluster level that new connections announce. Releases that do not support it reject them.
+    func update(level: Int)
+
     /// Reconnects to every peer under a new identity.
     func update(identity: NodeIdentity)
 

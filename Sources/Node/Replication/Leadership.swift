@@ -18,11 +18,14 @@ struct Leadership: Sendable {
     /// Whether, since the last tick, the leader has had to postpone storing an earlier leader's writes or transactions
     /// for lack of disk space; see `ReplicaState.mustPostponeWrites`.
     var lacksDiskSpaceForSync = false
+    /// Whether this leader could not store a record because of `ReplicaState.mustPostponeMove`.
+    var lacksSpaceForMove = false
     /// The confirmation round whose responses show which members could take over from this node, and the time at which
     /// the round was requested.
     var successorPoll: (round: UInt64, at: UInt64)?
 
     var proposals = Proposals()
+    var holds = CommitHolds()
     /// The expired records whose tombstones are not committed yet, by sequence number. No protocol decision depends on
     /// them.
     var expirations: [UInt64: Expiration] = [:]
@@ -153,6 +156,7 @@ struct Leadership: Sendable {
             confirmation.requestRound()
             sendConfirmIfRequested(of: &replica, in: &turn)
         }
+        releaseCommits(of: &replica, in: &turn)
         trimProposals(of: replica, now: turn.now)
         resendProposals(of: &replica, in: &turn)
         tickTransactions(of: &replica, in: &turn)
@@ -221,6 +225,10 @@ struct Leadership: Sendable {
         check.include(
             waiters.checkInvariants(
                 confirmation: confirmation, unchosen: proposals.firstUnchosen..<proposals.nextSequence))
+        check.require(
+            holds.heldSequences.sorted()
+                == (proposals.firstUnchosen..<proposals.nextSequence).filter { proposals[$0].isHeld },
+            else: "the held proposals are not those that wait for their release")
         check.require(!knowsAllKeys || sync == nil, else: "a sync is running although every key is known")
         check.require(knowsAllKeys || repair == nil, else: "a repair is running before every key is known")
         if let owner = keyReservation.owner {

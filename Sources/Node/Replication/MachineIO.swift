@@ -46,6 +46,8 @@ public enum Input: Sendable {
     /// All inputs that arrived together (one turn of the event loop) have been delivered, so messages that can be
     /// batched are sent now.
     case turnEnd
+    /// A hold has ended or reached its time limit, so commits that waited for it may continue.
+    case releaseCommits
     /// The machine must stop leading, because the node is shutting down or cannot write.
     case resign
 

@@ -137,6 +137,9 @@ public struct PartitionMachine: Sendable {
             // `awaitsTurnEnd` must cover everything that is done here.
             leadership?.wakeOperationsOnReleasedKeys(of: &replica, in: &turn)
             leadership?.sendConfirmIfRequested(of: &replica, in: &turn)
+        case .releaseCommits:
+            leadership?.releaseCommits(of: &replica, in: &turn)
+            if leadership?.isDrainedForStepDown == true { stepDownIfDrained(in: &turn) }
         case .resign:
             resign(in: &turn)
         }
@@ -168,6 +171,11 @@ public struct PartitionMachine: Sendable {
         // sync must store. It resigns, so that a member with free space is elected.
         if leadership?.lacksDiskSpaceForSync == true, fullNodes.contains(replica.localNode), replica.hasQuorumWithSpace
         {
+            return resign(in: &turn)
+        }
+        // Every quorum of a move includes a previous member, which can lead without storing a new replica.
+        if leadership?.lacksSpaceForMove == true {
+            replica.epochWithoutSpaceForMove = replica.state.membership.epoch
             return resign(in: &turn)
         }
         leadership?.lacksDiskSpaceForSync = false
@@ -217,6 +225,9 @@ public struct PartitionMachine: Sendable {
 
     /// Steps down and notifies the other members, so that they need not wait for a timeout.
     mutating func resign(in turn: inout Turn<some ReplicaStore>) {
+        // Held writes have their quorum, so their clients need not get an unknown outcome.
+        leadership?.holds.intact = []
+        leadership?.releaseCommits(of: &replica, in: &turn)
         if leadership != nil { replica.sendToOthers(.resigned, in: &turn) }
         stepDown(in: &turn)
         let timeout = replica.settings.electionTimeout

@@ -7,7 +7,7 @@ extension ReplicaState {
         origin: RecentRecords.Origin = .written,
         store: inout some ReplicaStore
     ) {
-        if !backups.isEmpty { backups.preserveOldRecord(key, storedVersion, before: record.version, store: store) }
+        if !backups.isEmpty { backups.recordWrite(key, record, replacing: storedVersion, store: store) }
         recentChanges.addChange(key, from: storedVersion.reportedVersion, to: record.version)
         recentChanges.rememberRecord(key, record, origin)
         claims.recordWrite(key, record.version)

@@ -39,6 +39,8 @@ struct ReplicaState: Sendable {
     /// The time until which this node does not try again to transfer its leadership because of a full disk or a
     /// quarantine.
     var nextTransferAllowedAt: UInt64 = 0
+    /// The membership epoch in which this node last resigned because of `mustPostponeMove`.
+    var epochWithoutSpaceForMove: UInt64?
     private var lastSyncRound: UInt64 = 0
     private var lastQueryRound: UInt64 = 0
 
@@ -67,9 +69,10 @@ struct ReplicaState: Sendable {
     var avoidsLeading: Bool { diskIsFull || stoppingNodes.contains(localNode) || integrity.isQuarantined }
 
     /// Whether other members should run for election first. A node with a full disk defers only if another member has
-    /// free space.
+    /// free space. An added member that lacked space defers, or two such members could succeed each other forever.
     var defersElection: Bool {
         stoppingNodes.contains(localNode) || integrity.isQuarantined
+            || epochWithoutSpaceForMove == state.membership.epoch
             || diskIsFull && membersWithSpace & ~electorate.bit(of: localNode) != 0
     }
     var isSoleReplica: Bool { electorate.nodes.count == 1 }
@@ -114,6 +117,12 @@ struct ReplicaState: Sendable {
     /// block the journal, which all partitions share, and so would also block the deletes that could free space.
     func mustPostponeWrites(bytes: @autoclosure () -> Int, store: some ReplicaStore) -> Bool {
         fullNodes.contains(localNode) ? !store.canStoreOnFullDisk(bytes: bytes()) : store.awaitsFlush && bytes() > 0
+    }
+
+    /// Whether a leader must not store a record that it lacks, because a move is adding this node and has used up the
+    /// space for new replicas. A follower drops copies under the same condition.
+    func mustPostponeMove(bytes: Int, store: some ReplicaStore) -> Bool {
+        state.membership.withoutFullAddedMembers([localNode]) != nil && !store.hasSpaceForMove(bytes: bytes)
     }
 
     var hasQuorumWithSpace: Bool { electorate.isWriteQuorum(membersWithSpace) }

@@ -73,9 +73,15 @@ public protocol ReplicaStore {
     /// a later tick or resend resumes the work.
     var hasTimeInTurn: Bool { get }
 
+    /// Whether a leader may start a batch of purges in this turn, even if that batch is not overdue.
+    var hasTimeForPurgeBatch: Bool { get }
+
     /// Whether the disk, although it counts as full, can make this many more bytes durable and still store deletes. The
     /// default is `true`.
     func canStoreOnFullDisk(bytes: Int) -> Bool
+    /// Whether this many more bytes of records fit into the space that the disk has for new replicas. The node reports
+    /// a lack of that space to the controller, which then takes the node out of the move. The default is `true`.
+    func hasSpaceForMove(bytes: Int) -> Bool
     /// Whether writes of further values should wait for a flush, because the disk may not have space for the writes
     /// that are still unflushed.
     var awaitsFlush: Bool { get }
@@ -98,7 +104,9 @@ extension ReplicaStore {
     public mutating func settleReplacement() -> (key: Key, replaced: Version?)? { nil }
     public var isPrefetching: Bool { false }
     public var hasTimeInTurn: Bool { true }
+    public var hasTimeForPurgeBatch: Bool { true }
     public func canStoreOnFullDisk(bytes: Int) -> Bool { true }
+    public func hasSpaceForMove(bytes: Int) -> Bool { true }
     public var awaitsFlush: Bool { false }
     public var valueOfAbsentKey: [UInt8]? { nil }
 

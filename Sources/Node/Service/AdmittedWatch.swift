@@ -8,9 +8,10 @@ package struct AdmittedWatch: Sendable {
 
     let node: any NodeService
     let request: WatchRequest
-    let permit: StreamLimit.Permit
+    /// `nil` if the requests that share the watch hold the permits.
+    var permit: StreamLimit.Permit?
     /// Returns `false` once the client's token is revoked or the process is stopping.
-    let mayContinue: @Sendable () -> Bool
+    package let mayContinue: @Sendable () -> Bool
 
     /// Creates the encoder that turns this watch's positions into the IDs from which a client can resume.
     package func makeIDEncoder(for grant: Grant) -> WatchIDEncoder {
@@ -18,7 +19,7 @@ package struct AdmittedWatch: Sendable {
     }
 
     /// Delivers changes as `NodeService.watch` does. Also returns when the token is revoked or the process stops.
-    /// Call it only once.
+    /// Each call starts at the request's position.
     package func run(fastPath: WatchFastPath? = nil, deliver: (WatchReport) async throws -> Void) async throws {
         defer { withExtendedLifetime(permit) {} }
         var request: WatchRequest = request

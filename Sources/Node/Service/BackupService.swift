@@ -37,13 +37,21 @@ package final class BackupService: Sendable {
         of partition: Int, _ request: BackupRequest, as grant: Grant, lease: MemoryLease
     ) async throws(ServiceError) -> BackupReply {
         try rules.authorize(request.prefix, isPrefix: true, grant)
+        if request.pass != nil { try await requireCuts() }
         let id = try await validatedPartition(partition)
         try await pageReads.enter(as: grant)
         defer { pageReads.leave(as: grant) }
         let reply = await read(id, request, as: grant)
         switch reply.state {
-        case .waiting, .notLeader:
-            throw ServiceError(.noPartition, "partition \(partition) is unavailable or is being repaired; retry later")
+        case .notLeader:
+            throw ServiceError(
+                .noPartition,
+                "partition \(partition) is unavailable: it has no reachable leader, because too many of its replicas "
+                    + "are down or an election is in progress; retry later")
+        case .waiting:
+            throw ServiceError(
+                .noPartition,
+                "partition \(partition) is unavailable: its leader lacks a quorum or is repairing it; retry later")
         case .busy:
             throw ServiceError(
                 .overloaded, "the leader of partition \(partition) is running too many backups; retry later")
@@ -53,6 +61,28 @@ package final class BackupService: Sendable {
             }
             return reply
         }
+    }
+
+    /// Takes a cut for a backup from one moment.
+    package func cut(_ id: BackupID, as grant: Grant) async throws(ServiceError) -> BackupCutResult {
+        try rules.authorize(id.prefix, isPrefix: true, grant)
+        try await requireCuts()
+        try await pageReads.enter(as: grant)
+        defer { pageReads.leave(as: grant) }
+        return await node.cutBackup(id)
+    }
+
+    /// Keeps the scans of a backup alive, or ends them. Returns the partitions that the client should download now.
+    package func poll(_ id: BackupID, ends: Bool, as grant: Grant) async throws(ServiceError) -> [PartitionID] {
+        try rules.authorize(id.prefix, isPrefix: true, grant)
+        try await requireCuts()
+        return await node.pollBackup(id, ends: ends)
+    }
+
+    /// The error is temporary, because the client may have learned of a new level from another node.
+    private func requireCuts() async throws(ServiceError) {
+        if try await clusterMap().level >= ClusterLevel.cuts { return }
+        throw ServiceError(.noMap, "a backup from one moment needs cluster level 12; finalize the upgrade")
     }
 
     private func read(_ partition: PartitionID, _ request: BackupRequest, as grant: Grant) async -> BackupReply {

@@ -5,6 +5,11 @@ struct BatchDeadline: Sendable {
     /// outcome.
     private let startCutoff: ContinuousClock.Instant
 
+    init(end: ContinuousClock.Instant, startCutoff: ContinuousClock.Instant) {
+        self.end = end
+        self.startCutoff = startCutoff
+    }
+
     init(milliseconds: Int, from now: ContinuousClock.Instant) {
         end = now + .milliseconds(milliseconds)
         startCutoff = end - min(.milliseconds(milliseconds) / 10, .milliseconds(100))

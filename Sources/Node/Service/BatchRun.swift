@@ -50,7 +50,7 @@ package final class BatchRun: Sendable {
     /// For each operation, the index of the next operation on the same key. Empty if the order does not matter.
     private let successors: [Int?]
     private let deadline: BatchDeadline
-    private let lease: MemoryLease
+    private let lease: MemoryLease?
     private let onResult: ReadOnlyBatchLimiter.Release?
     private let state: Mutex<State>
 
@@ -58,11 +58,12 @@ package final class BatchRun: Sendable {
     /// - Parameters:
     ///   - isOrdered: whether operations on the same key run one after another.
     ///   - window: the maximum number of operations in flight.
-    ///   - onResult: called after each operation, with `true` if it was the last to finish. Set only for a read-only
-    ///     token, whose batch never has more than one window of operations in flight.
+    ///   - lease: for the values of gets; `nil` if there are none.
+    ///   - onResult: called after each operation, with `true` if it was the last to finish. If it is set, as for a
+    ///     read-only token, the batch never has more than one window of operations in flight.
     init(
         _ operations: [Operation], on node: any NodeService, isOrdered: Bool, window: Int,
-        deadline: BatchDeadline, lease: MemoryLease, onResult: ReadOnlyBatchLimiter.Release?
+        deadline: BatchDeadline, lease: MemoryLease?, onResult: ReadOnlyBatchLimiter.Release?
     ) {
         self.node = node
         self.operations = operations
@@ -170,7 +171,7 @@ package final class BatchRun: Sendable {
         update { state in
             var kept: OperationResult? = result
             if let result, !operations[index].isWrite, case .value = result.outcome {
-                kept = state.admit(valueOf: result.outcome.valueBytes) ? lease.reserveOrReject(result) : nil
+                kept = state.admit(valueOf: result.outcome.valueBytes) ? lease?.reserveOrReject(result) : nil
             }
             if state.results.isEmpty { state.results.reserveCapacity(min(state.unfinishedCount, Self.window)) }
             state.results.append((index, kept))

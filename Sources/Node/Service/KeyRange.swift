@@ -30,6 +30,10 @@ package struct KeyRange: Sendable {
         self.init(keyBeforeStart: try bound(start, "start")?.predecessor, end: try bound(end, "end"))
     }
 
+    func contains(_ key: Key) -> Bool {
+        (keyBeforeStart.map { key > $0 } ?? true) && (end.map { key < $0 } ?? true)
+    }
+
     /// Requests a page of keys from the node, and restricts it to the range.
     func page(for request: ListRequest, from node: any NodeService) async -> ListReply {
         var request: ListRequest = request

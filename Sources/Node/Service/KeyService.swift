@@ -20,10 +20,10 @@ public final class KeyService: Sendable {
     package let name: String
     package let responseBudget: MemoryBudget
     package let backups: BackupService
+    package let maximumWatches: Int
 
     private let node: any NodeService
     let rules: RequestRules
-    private let now: @Sendable () -> UInt64
     private let frontEndMetrics: FrontEndMetrics
     private let watchLimit: StreamLimit
     private let isStopping = Atomic(false)
@@ -37,26 +37,31 @@ public final class KeyService: Sendable {
     private let searches = ReadQueue(concurrency: 8)
     /// Limits concurrent prefix scans. Each prefix delete has hundreds of operations in flight.
     private let prefixScans = ReadQueue(concurrency: 16)
+    /// One batch can wake thousands of waiting reads, which must not use up the node's limit of operations.
+    private let wakeUps = ReadQueue(concurrency: 512, maximumWait: .seconds(5))
     private let readOnlyBatches: ReadOnlyBatchLimiter = ReadOnlyBatchLimiter()
     private let sessionPacer = SessionPacer()
 
-    /// - Parameter now: the time in milliseconds since 1970, for expiry.
     package init(
         node: any NodeService, maximumWatches: Int, maximumResponseBytes: Int = MemoryBudget.defaultLimit,
         maximumRedisValueLength: Int = 0, sampler: RequestSampler = RequestSampler(),
-        frontEndMetrics: @escaping FrontEndMetrics = { ([], []) }, now: @escaping @Sendable () -> UInt64
+        frontEndMetrics: @escaping FrontEndMetrics = { ([], []) }
     ) {
         self.frontEndMetrics = frontEndMetrics
         self.node = node
-        self.now = now
         name = node.name
-        rules = RequestRules(node: node, maximumRedisValueLength: maximumRedisValueLength, sampler: sampler, now: now)
+        rules = RequestRules(node: node, maximumRedisValueLength: maximumRedisValueLength, sampler: sampler)
         backups = BackupService(node: node, rules: rules)
         responseBudget = MemoryBudget(limit: maximumResponseBytes)
+        self.maximumWatches = maximumWatches
         watchLimit = StreamLimit(maximumWatches)
     }
 
     package var valueLimits: ValueLimits { rules.valueLimits }
+    /// The cluster's time, in milliseconds since 1970.
+    package var clusterTime: UInt64 { node.clusterTime }
+
+    func expiry(afterMilliseconds ttl: UInt64) -> UInt64 { node.expiry(afterMilliseconds: ttl) }
 
     /// The node's status, including the front ends' metrics. It needs no grant, because readiness probes have none.
     package func status() async -> NodeStatus {
@@ -149,6 +154,15 @@ public final class KeyService: Sendable {
             .run(timeout: timeout, lease: lease)
     }
 
+    /// A get on behalf of waiting reads. It waits for its turn among those.
+    package func observe(_ key: Key, timeout: Int, as grant: Grant, lease: MemoryLease) async throws(ServiceError)
+        -> OperationResult
+    {
+        try await wakeUps.enter(as: grant)
+        defer { wakeUps.leave(as: grant) }
+        return try await execute(.get(key), timeout: timeout, as: grant, lease: lease).result
+    }
+
     /// Reads this node's own replica, which may be stale. Returns `nil` if the key is absent, deleted or expired.
     package func readLocal(_ key: Key, as grant: Grant, lease: MemoryLease) async throws(ServiceError) -> Record? {
         try rules.authorize(key.bytes, grant)
@@ -156,7 +170,7 @@ public final class KeyService: Sendable {
         defer { localReads.leave(as: grant) }
         let record: Record?
         do { record = try await node.local(key) } catch { throw ServiceError(error, node: name) }
-        guard let record, let value = record.value, record.expiresAt == 0 || record.expiresAt > now() else {
+        guard let record, let value = record.value, record.expiresAt == 0 || record.expiresAt > clusterTime else {
             return nil
         }
         guard lease.reserveMore(value.count) else { throw .responseBudgetExhausted }
@@ -231,7 +245,8 @@ public final class KeyService: Sendable {
             throw .responseBudgetExhausted
         }
         return await SessionRun(
-            node: node, expiresAt: now() + UInt64(ttl * 1_000), deadline: .now + .milliseconds(timeout), lease: lease,
+            node: node, expiresAt: expiry(afterMilliseconds: UInt64(ttl * 1_000)),
+            deadline: .now + .milliseconds(timeout), lease: lease,
             pacer: sessionPacer
         ).run(operations)
     }
@@ -318,20 +333,31 @@ public final class KeyService: Sendable {
     package func watch(
         _ request: WatchRequest, as grant: Grant, isStillGranted: @escaping @Sendable () -> Bool
     ) async throws(ServiceError) -> AdmittedWatch {
-        try rules.authorize(request.prefix, isPrefix: request.key == nil, grant)
-        let conditions = await node.status().conditions
+        var watch: AdmittedWatch = try sharedWatch(request, as: grant, isStillGranted: isStillGranted)
+        let conditions: [HealthFinding] = await node.mayBeIsolatedOrBlocked() ? node.status().conditions : []
         if let condition = conditions.first(where: { $0.code == .isolated || $0.code == .eventLoopBlocked }) {
             // If the controller forwarded this request, the code `.notReady` makes it try the next node.
             throw ServiceError(.notReady, "\(name) cannot serve watches: \(condition.message). Use another node")
         }
-        let permit: StreamLimit.Permit
-        do { permit = try watchLimit.acquirePermit(for: grant) } catch {
+        watch.permit = try acquireWatchPermit(for: grant)
+        return watch
+    }
+
+    /// Admits a watch that several requests share. Each of them must hold a permit from `acquireWatchPermit`.
+    package func sharedWatch(
+        _ request: WatchRequest, as grant: Grant, isStillGranted: @escaping @Sendable () -> Bool
+    ) throws(ServiceError) -> AdmittedWatch {
+        try rules.authorize(request.prefix, isPrefix: request.key == nil, grant)
+        return AdmittedWatch(node: node, request: request) { !self.isEndingWatches && isStillGranted() }
+    }
+
+    package func acquireWatchPermit(for grant: Grant) throws(ServiceError) -> StreamLimit.Permit {
+        do { return try watchLimit.acquirePermit(for: grant) } catch {
             throw ServiceError(.tooManyStreams, error.message)
         }
-        return AdmittedWatch(node: node, request: request, permit: permit) {
-            !self.isStopping.load(ordering: .relaxed) && isStillGranted()
-        }
     }
+
+    package var isEndingWatches: Bool { isStopping.load(ordering: .relaxed) }
 
     /// Ends all current and future watches at their next delivery, so that the process can stop.
     package func endWatches() { isStopping.store(true, ordering: .relaxed) }

@@ -52,12 +52,16 @@ package struct Listing: Sendable {
                 prefix: prefix, after: after,
                 limit: pattern == nil ? limit - count : ServiceLimits.pageSizeRange.upperBound,
                 values: query.includesValues, localOnly: query.isLocal)
+            // A search is from one moment only if the node's first page completes it.
+            request.needsOneMoment = pattern == nil || after == query.after
             // A search needs all keys of a group, because any of them may match.
             if pattern == nil { request.trimming.delimiter = delimiter }
             // `truncate` looks at the byte after the preview.
             request.trimming.valueBytes = previewBytes.map { $0 + 1 }
             let page: ListReply = await query.range.page(for: request, from: node)
             add(page, matches: await pattern?.matches(of: page.entries, within: Self.searchTime))
+            // A further page would be from a later moment.
+            if page.isOneMoment, pattern == nil { return }
             // Each further page would wait for the unavailable partitions again.
             guard hasMore, count < limit, needsAnotherPage, unavailablePartitions.isEmpty, .now < deadline else {
                 return

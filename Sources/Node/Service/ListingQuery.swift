@@ -2,17 +2,17 @@ package import KVProtocols
 
 /// A request for one page of keys. `ServiceLimits` has the allowed ranges.
 package struct ListingQuery: Sendable {
-    let prefix: [UInt8]
+    package let prefix: [UInt8]
     /// If set, keys that are equal up to the first delimiter after the prefix are returned as one group.
     let delimiter: [UInt8]?
     let limit: Int
     /// `Listing.next` of the previous page.
     let after: Key?
-    let includesValues: Bool
+    package let includesValues: Bool
     /// If set, values are truncated to this many bytes.
     let previewBytes: Int?
     /// Whether to read only this node's replicas.
-    let isLocal: Bool
+    package let isLocal: Bool
     let range: KeyRange
     /// If set, other keys are skipped.
     package var pattern: KeyPattern?
@@ -32,4 +32,7 @@ package struct ListingQuery: Sendable {
         self.previewBytes = previewBytes
         self.isLocal = isLocal
     }
+
+    /// Whether a key with the query's prefix is within its range and after its cursor.
+    package func reaches(_ key: Key) -> Bool { range.contains(key) && (after.map { key > $0 } ?? true) }
 }

@@ -38,6 +38,10 @@ struct PrefixScan: Sendable {
 
     /// The approximate limit on deletes in flight, for all scans together. A scan computes its share once per page.
     private static let concurrency = 256
+    /// A partition replicates and syncs its deletes together, so it should get many of them at a time.
+    private static let pagesPerDelete: Int = 4
+    /// The number of large partitions that a count reads at a time.
+    private static let concurrentCounts: Int = 4
     private static let retryInterval = Duration.milliseconds(50)
 
     private let node: any NodeService
@@ -93,29 +97,63 @@ struct PrefixScan: Sendable {
         guard let first = progress.partition, all.contains(first) else {
             throw ServiceError(.badParameter, "the cursor belongs to another count; start again without a cursor")
         }
-        var (span, hasAdvanced): (Int, Bool) = (start.partition == nil ? all.count : 1, false)
-        while let next = progress.partition, !hasAdvanced || ContinuousClock.now < pageCutoff && !Task.isCancelled {
-            let partitions: Range<Int> = (next..<next + span).clamped(to: all)
-            var request = ListRequest(prefix: prefix, after: progress.after, limit: 1, values: false, localOnly: false)
-            (request.trimming.countsOnly, request.partitionRange) = (true, partitions)
-            let page: ListReply = await range.page(for: request, from: node)
-            guard page.incomplete.isEmpty else {
-                if hasAdvanced { break }
-                throw Self.unavailableError(page)
+        var (span, width, hasAdvanced): (Int, Int, Bool) = (start.partition == nil ? all.count : 1, 1, false)
+        while let next = progress.partition, !hasAdvanced || hasTimeForPage {
+            let ranges: [Range<Int>] = stride(from: next, to: all.upperBound, by: span).prefix(width).map {
+                ($0..<$0 + span).clamped(to: all)
             }
-            guard page.resumeAfter == nil || partitions.count == 1 else {
-                span = max(1, partitions.count / 8)
-                continue
-            }
-            (progress.count, progress.after, hasAdvanced) = (progress.count + page.keyCount, page.resumeAfter, true)
-            guard page.resumeAfter == nil else { continue }
-            progress.partition = partitions.upperBound < all.upperBound ? partitions.upperBound : nil
-            if request.after == nil, page.keyCount < ServiceLimits.pageSizeRange.upperBound {
-                span = 2 * partitions.count
+            let isFromStart: Bool = progress.after == nil
+            width = 1
+            for (partitions, tally) in zip(ranges, await count(ranges, after: progress.after, of: all, at: node)) {
+                (progress.count, progress.after) = (progress.count + tally.count, tally.after)
+                hasAdvanced = hasAdvanced || tally.hasAdvanced
+                if let page = tally.incompletePage {
+                    guard hasAdvanced else { throw Self.unavailableError(page) }
+                    return progress
+                }
+                guard tally.isComplete else {
+                    (span, width) = (max(1, partitions.count / 8), 1)
+                    break
+                }
+                progress.partition = partitions.upperBound < all.upperBound ? partitions.upperBound : nil
+                let isSmall: Bool = isFromStart && tally.count < ServiceLimits.pageSizeRange.upperBound
+                // The counts that follow an unfinished one are wasted, so a whole partition must fit into a request.
+                (span, width) = isSmall ? (2 * partitions.count, 1) : (span, isFromStart ? Self.concurrentCounts : 1)
             }
         }
         progress.isComplete = progress.partition == nil
         return progress
+    }
+
+    private struct Tally: Sendable {
+        var count: Int = 0
+        var after: Key?
+        var hasAdvanced: Bool = false
+        var isComplete: Bool = false
+        var incompletePage: ListReply?
+    }
+
+    private var hasTimeForPage: Bool { ContinuousClock.now < pageCutoff && !Task.isCancelled }
+
+    /// Counts the ranges concurrently. `after` applies to the first one.
+    private func count(_ ranges: [Range<Int>], after: Key?, of all: Range<Int>, at node: any KeyCounter) async
+        -> [Tally]
+    {
+        guard let partitions = ranges.first else { return [] }
+        async let rest: [Tally] = count(Array(ranges.dropFirst()), after: nil, of: all, at: node)
+        var tally = Tally(after: after)
+        repeat {
+            var request = ListRequest(prefix: prefix, after: tally.after, limit: 1, values: false, localOnly: false)
+            (request.trimming.countsOnly, request.partitionRange) = (true, partitions)
+            request.needsOneMoment = partitions == all && tally.after == nil
+            let page: ListReply = await range.page(for: request, from: node)
+            if !page.incomplete.isEmpty { tally.incompletePage = page }
+            guard page.incomplete.isEmpty, page.resumeAfter == nil || partitions.count == 1 else { break }
+            tally = Tally(
+                count: tally.count + page.keyCount, after: page.resumeAfter, hasAdvanced: true,
+                isComplete: page.resumeAfter == nil)
+        } while !tally.isComplete && hasTimeForPage
+        return [tally] + (await rest)
     }
 
     private func runPasses(
@@ -128,8 +166,10 @@ struct PrefixScan: Sendable {
             var request = ListRequest(
                 prefix: prefix, after: progress.after, limit: ServiceLimits.pageSizeRange.upperBound, values: false,
                 localOnly: false)
+            request.needsOneMoment = false
             request.acceptsUncommitted = deletes && progress.pass != .final
-            let page = await range.page(for: request, from: node)
+            var page: ListReply = await range.page(for: request, from: node)
+            if deletes, progress.pass == .single, page.incomplete.isEmpty { await extend(&page, of: request) }
             if !page.incomplete.isEmpty {
                 guard request.acceptsUncommitted, page.isBlockedBySpace else {
                     if hasAdvanced { break }
@@ -154,8 +194,21 @@ struct PrefixScan: Sendable {
             } else {
                 progress.isComplete = true
             }
-        } while !progress.isComplete && ContinuousClock.now < pageCutoff && !Task.isCancelled
+        } while !progress.isComplete && hasTimeForPage
         return (progress, nil)
+    }
+
+    /// Appends the following pages, as far as they are complete.
+    private func extend(_ page: inout ListReply, of request: ListRequest) async {
+        var request: ListRequest = request
+        for _ in 1..<Self.pagesPerDelete {
+            guard let after = page.resumeAfter, ContinuousClock.now < pageCutoff else { return }
+            request.after = after
+            let next: ListReply = await range.page(for: request, from: node)
+            guard next.incomplete.isEmpty else { return }
+            page.entries += next.entries
+            page.resumeAfter = next.resumeAfter
+        }
     }
 
     private static func unavailableError(_ page: ListReply) -> ServiceError {
@@ -172,16 +225,7 @@ struct PrefixScan: Sendable {
     /// serious failure.
     private func delete(_ entries: [ListReply.Entry], _ progress: inout PrefixProgress) async -> Outcome? {
         let concurrency = max(1, Self.concurrency / max(1, scanQueue.runningCount))
-        let outcomes = await withTaskGroup(of: (Int, Outcome).self) { group in
-            var outcomes = [Outcome](repeating: .rejected(.timeout), count: entries.count)
-            for (index, entry) in entries.enumerated() {
-                if index >= concurrency, let (done, outcome) = await group.next() { outcomes[done] = outcome }
-                guard ContinuousClock.now < deleteCutoff else { break }
-                group.addTask { (index, await delete(entry)) }
-            }
-            for await (done, outcome) in group { outcomes[done] = outcome }
-            return outcomes
-        }
+        let outcomes: [Outcome] = await delete(entries, concurrency: concurrency)
         var failure: Outcome?
         for (entry, outcome) in zip(entries, outcomes) {
             switch outcome {
@@ -195,23 +239,44 @@ struct PrefixScan: Sendable {
         return failure
     }
 
-    /// Deletes one key. The delete is conditional, so that a key that another client has deleted is not counted. The
-    /// first attempt requires the listed version, so that a delete that takes effect late cannot remove a newer value.
-    private func delete(_ entry: ListReply.Entry) async -> Outcome {
-        var condition = Condition.version([entry.record.version])
-        while true {
-            let timeout = Int((deadline - .now) / .milliseconds(1))
-            guard timeout > 0 else { return .rejected(.timeout) }
-            let outcome = await node.execute(.delete(entry.key, condition), timeoutMilliseconds: timeout).outcome
-            switch outcome {
-            case .conditionFailed(current: _?) where condition != .present:
-                condition = .present
-            // A full disk or write buffer accepts more deletes after its next flush.
-            case .rejected where ContinuousClock.now + Self.retryInterval < deleteCutoff:
-                do { try await Task.sleep(for: Self.retryInterval) } catch { return outcome }
-            default:
-                return outcome
+    /// The deletes are conditional, so that a key that another client has deleted is not counted. The first attempt
+    /// requires the listed version, so that a delete that takes effect late cannot remove a newer value.
+    private func delete(_ entries: [ListReply.Entry], concurrency: Int) async -> [Outcome] {
+        var outcomes = [Outcome](repeating: .rejected(.timeout), count: entries.count)
+        var conditions: [Condition] = entries.map { .version([$0.record.version]) }
+        // Partitions are ranges of slots, so this order puts each partition's deletes together.
+        let slots: [UInt16] = entries.map { Slot(of: $0.key).rawValue }
+        var pending: [Int] = entries.indices.sorted { slots[$0] < slots[$1] }
+        while !pending.isEmpty {
+            let results: [BatchRun.Result] = await run(
+                pending.map { .delete(entries[$0].key, conditions[$0]) }, concurrency)
+            var (changed, rejected): ([Int], [Int]) = ([], [])
+            for case (let position, let result?) in results {
+                let index: Int = pending[position]
+                // An attempt that had no time to start must not hide why the previous one was rejected.
+                if result.outcome != .rejected(.timeout) { outcomes[index] = result.outcome }
+                if case .rejected = result.outcome { rejected.append(index) }
+                guard case .conditionFailed(current: _?) = result.outcome, conditions[index] != .present else {
+                    continue
+                }
+                (conditions[index], outcomes[index]) = (.present, .rejected(.timeout))
+                changed.append(index)
             }
+            pending = changed
+            // A full disk or write buffer accepts more deletes after its next flush.
+            guard !rejected.isEmpty, ContinuousClock.now + Self.retryInterval < deleteCutoff else { continue }
+            do { try await Task.sleep(for: Self.retryInterval) } catch { break }
+            pending += rejected
+        }
+        return outcomes
+    }
+
+    private func run(_ deletes: [Operation], _ concurrency: Int) async -> [BatchRun.Result] {
+        let batch = BatchRun(
+            deletes, on: node, isOrdered: false, window: concurrency,
+            deadline: BatchDeadline(end: deadline, startCutoff: deleteCutoff), lease: nil, onResult: { _ in })
+        return await withCheckedContinuation { continuation in
+            batch.takeResults { results, _ in continuation.resume(returning: results) }
         }
     }
 }

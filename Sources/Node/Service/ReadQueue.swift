@@ -1,3 +1,4 @@
+internal import DequeModule
 internal import KVLimits
 internal import KVSecurity
 internal import KVSystem
@@ -17,17 +18,18 @@ final class ReadQueue: Sendable {
     private struct State {
         var shares: PoolShares
         /// The waiting reads, keyed by `Grant.readOnlyTokenName`. No list is empty.
-        var waiting: [String?: [Waiter]] = [:]
+        var waiting: [String?: Deque<Waiter>] = [:]
         var lastTicket: UInt64 = 0
 
         /// Assigns slots to the waiters whose share allows it, oldest first, and returns those waiters.
         mutating func admit() -> [Waiter] {
             var admitted: [Waiter] = []
-            while let (tokenName, waiters) = waiting.filter({ shares.admits($0.key) })
-                .min(by: { $0.value[0].ticket < $1.value[0].ticket })
+            while let tokenName: String? = waiting.filter({ shares.admits($0.key) })
+                .min(by: { $0.value[0].ticket < $1.value[0].ticket }).map({ $0.key }),
+                var waiters = waiting.removeValue(forKey: tokenName)
             {
-                admitted.append(waiters[0])
-                waiting[tokenName] = waiters.count > 1 ? Array(waiters.dropFirst()) : nil
+                admitted.append(waiters.removeFirst())
+                if !waiters.isEmpty { waiting[tokenName] = waiters }
                 shares.add(1, for: tokenName)
             }
             return admitted

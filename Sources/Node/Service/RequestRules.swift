@@ -18,15 +18,10 @@ final class RequestRules: Sendable {
     let sampler: RequestSampler
     let internalRecords: InternalRecordRule
     private let node: any NodeService
-    private let now: @Sendable () -> UInt64
 
-    init(
-        node: any NodeService, maximumRedisValueLength: Int, sampler: RequestSampler,
-        now: @escaping @Sendable () -> UInt64
-    ) {
+    init(node: any NodeService, maximumRedisValueLength: Int, sampler: RequestSampler) {
         self.sampler = sampler
         self.node = node
-        self.now = now
         internalRecords = InternalRecordRule(node: node)
         valueLimits = ValueLimits(ordinary: node.maximumValueLength, redis: maximumRedisValueLength)
     }
@@ -140,7 +135,7 @@ final class RequestRules: Sendable {
                     .valueTooLarge,
                     "the value is too large: it has \(value.count) bytes, and the limit is \(limit)")
             }
-            if key.isProbe, expiresAt == 0 || expiresAt > now() + Self.maximumProbeTTLMilliseconds {
+            if key.isProbe, expiresAt == 0 || expiresAt > node.clusterTime + Self.maximumProbeTTLMilliseconds {
                 throw Self.reservedPrefixError
             }
             if expiresAt != 0, expiresAt != Operation.keptExpiry { try checkExpiry(expiresAt) }
@@ -152,10 +147,11 @@ final class RequestRules: Sendable {
     }
 
     private func checkExpiry(_ expiresAt: UInt64) throws(ServiceError) {
-        guard expiresAt > now() + UInt64(ServiceLimits.maximumTTL) * 1_000 + Self.clockToleranceMilliseconds else {
+        guard expiresAt > node.clusterTime + UInt64(ServiceLimits.maximumTTL) * 1_000 + Self.clockToleranceMilliseconds
+        else {
             return
         }
-        throw ServiceError(.badParameter, "the ttl must be at most 100 years")
+        throw ServiceError(.badParameter, "the ttl must be at most 100 years, and so must the time until expires_at")
     }
 
     private func checkBranch(_ operations: [Operation]) throws(ServiceError) {

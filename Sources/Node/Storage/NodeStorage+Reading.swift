@@ -74,12 +74,17 @@ extension NodeStorage {
         try view.scanStepIfReady(request, readAhead: readAhead)
     }
 
-    /// Like `scanStepIfReady`, or like `scanStep` if `readAhead` is `nil`, but may omit tombstones that an earlier call
-    /// has returned.
-    package func listingStep(
-        _ request: ScanRequest, readAhead: Int?
-    ) throws(StorageError) -> (entries: [ScanPage.Entry], resumeAfter: Key?)? {
+    /// Like `scanStepIfReady`, or like `scanStep` if `readAhead` is `nil`, but may omit the tombstones that were passed
+    /// to `rememberTombstones`.
+    package func listingStep(_ request: ScanRequest, readAhead: Int?) throws(StorageError) -> ListingStep? {
         try view.listingStep(request, readAhead: readAhead)
+    }
+
+    /// Lets later listings skip the keys of the steps that found only tombstones.
+    /// - Parameter changed: all keys of the partition that were written since those steps.
+    package func rememberTombstones(_ steps: [ListingStep], except changed: [Key], in partition: PartitionID) {
+        for step in steps { view.tombstoneRuns.record((step.entries, step.resumeAfter), of: step.request) }
+        for key in changed { view.tombstoneRuns.exclude(key, in: Int(partition.rawValue)) }
     }
 
     /// Returns the node's metadata value with this name, including changes that are not durable yet.

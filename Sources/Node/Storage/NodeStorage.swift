@@ -72,6 +72,7 @@ public final class NodeStorage {
     }
 
     let settings: Settings
+    package let clock: NodeClock
     let directory: DataDirectory
     let backend: any StorageBackend
     /// The data as reads see it: the overlay on top of the backend.
@@ -184,6 +185,7 @@ public final class NodeStorage {
         self.settings = settings
         self.directory = directory
         self.backend = backend
+        self.clock = clock
         self.notify = notify
         unappliedWrites = UnappliedWrites(minimumBytes: directory.ballast.fileBytes)
         usesFilePerRecord = backend.capabilities.durable && !backend.capabilities.atomicBatches

@@ -46,7 +46,7 @@ public enum PeerCodec {
         var sizer = PeerSizer()
         while end < messages.count, 1 + sizer.count < targetFrameLength {
             let before = sizer
-            sizer.put(messages[end])
+            sizer.put(messages, at: end)
             guard 1 + sizer.count <= maximumFrameLength else {
                 precondition(end > position, "a message of \(sizer.count) bytes exceeds the frame size limit")
                 sizer = before
@@ -63,7 +63,7 @@ public enum PeerCodec {
             var writer = PeerWriter(UnsafeMutableRawBufferPointer(rebasing: bytes[..<capacity]))
             writer.put(0 as UInt32)
             writer.put(PeerFrameKind.messages.rawValue)
-            for index in range { writer.put(messages[index]) }
+            for index in range { writer.put(messages, at: index) }
             bytes.storeBytes(of: UInt32(writer.count - 4).littleEndian, as: UInt32.self)
             return writer.count
         }

@@ -17,7 +17,7 @@ enum PeerFrameKind: UInt8 {
     /// A part of a large frame of messages: see `PeerPiece`.
     case piece = 6
     /// Like `messages`, but does not end the connection's idle state (see `KeepAlive`). It holds only announcements of
-    /// journal positions, which every write causes on every link.
+    /// journal positions, which every write causes on every link, and clock readings.
     case quietMessages = 7
     /// The length and the checksum of the next frame: see `FrameChecksums`.
     case checksum = 8
@@ -63,7 +63,8 @@ struct PeerHello: Hashable {
         return buffer
     }
 
-    init(identity: NodeIdentity, expectedPeer: NodeID, generation: UInt64) {
+    init(identity: NodeIdentity, expectedPeer: NodeID, generation: UInt64, level: Int) {
+        self.level = level
         self.identity = identity
         self.expectedPeer = expectedPeer
         self.generation = generation

@@ -112,7 +112,7 @@ extension PeerHub {
             // now queues the replies instead of dropping them.
             link.outbox.open()
             let hello = PeerHello(
-                identity: identity, expectedPeer: address.node, generation: generation)
+                identity: identity, expectedPeer: address.node, generation: generation, level: level)
             // The large pings precede the handshake, so that a link that cannot carry them is never considered up.
             connection.sendLargePings()
             connection.sendImmediately(hello.frame(.hello, allocator: channel.allocator))

@@ -27,7 +27,8 @@ extension PeerHub {
         link.lastInboundAddress = connection.channel.remoteAddress
         replaced?.close()
         let response = PeerHello(
-            identity: identity, expectedPeer: hello.identity.node, generation: PeerHello.processID(of: lastGeneration))
+            identity: identity, expectedPeer: hello.identity.node, generation: PeerHello.processID(of: lastGeneration),
+            level: level)
         connection.sendImmediately(response.frame(.welcome, allocator: connection.channel.allocator))
         reportStateChange(link)
         // A restarted peer waits only briefly to learn which `JournalMark` it last announced to this node. Sending the

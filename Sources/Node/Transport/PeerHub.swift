@@ -24,6 +24,7 @@ final class PeerHub: @unchecked Sendable {
     let onEvent: @Sendable (PeerEvent) -> Void
 
     var identity: NodeIdentity
+    var level = ClusterLevel.oldestRunning
     var phase = Phase.idle
     var listener: (any Channel)?
     /// Completes once listening has succeeded or failed.

@@ -37,13 +37,18 @@ struct MessageIdentity: Hashable, Sendable {
 /// The properties of a message that decide where it waits in a `PeerOutbox`.
 extension PeerMessage {
     /// Whether the message may travel in a frame of the kind `quietMessages`.
-    var isQuiet: Bool { if case .journal(.reached) = self { true } else { false } }
+    var isQuiet: Bool {
+        switch self {
+        case .journal(.reached), .time: true
+        default: false
+        }
+    }
 
     /// A group of messages that keep their order, unless they are large or urgent.
     enum Flow: Hashable, Sendable {
         case partition(PartitionID)
-        /// All messages except replication messages: requests (including those that have no response), responses and
-        /// journal marks.
+        /// All messages except replication messages: requests (including those that have no response), responses,
+        /// journal marks and clock readings.
         case requests
     }
 
@@ -52,7 +57,7 @@ extension PeerMessage {
     /// Whether leaders and elections would time out if the message waited behind data.
     var isUrgent: Bool {
         switch self {
-        case .journal: true
+        case .journal, .time: true
         case .request, .reply: false
         case .machine(_, _, let message):
             switch message {

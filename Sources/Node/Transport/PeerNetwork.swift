@@ -79,6 +79,10 @@ public final class PeerNetwork: PeerTransport {
         hub.loop.execute { [hub] in hub.setPeers(peers) }
     }
 
+    public func update(level: Int) {
+        hub.loop.execute { [hub] in hub.level = level }
+    }
+
     /// Applies a new identity: every connection is closed, and redialed under the new identity. Returns immediately.
     public func update(identity: NodeIdentity) {
         hub.loop.execute { [hub] in hub.setIdentity(identity) }

@@ -54,8 +54,9 @@ final class PeerOutbox: Sendable {
     /// Appends the messages that fit, and drops the rest.
     /// - Returns: whether the caller must wake the event loop, and the number of dropped messages.
     func append(_ messages: [PeerMessage]) -> (wake: Bool, dropped: Int) {
-        var totalBytes = 0
-        for message in messages { totalBytes += PeerOutbox.memoryBytes(of: message) }
+        var sizer = PeerSizer()
+        for index in messages.indices { sizer.put(messages, at: index) }
+        let totalBytes: Int = sizer.count + messages.count * MemoryLayout<PeerMessage>.stride
         return state.locked { state in
             guard state.isOpen else { return (false, messages.count) }
             var dropped = 0

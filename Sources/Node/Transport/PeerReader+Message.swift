@@ -11,13 +11,21 @@ extension PeerReader {
         guard let tag = PeerTag(rawValue: raw & ~PeerTag.sameHeaderFlag) else { throw .unknownTag(.message, raw) }
         switch tag {
         case _ where hasSameHeader: break
+        case .requestBackupPass, .requestBackupStatus: return try request(tag)
+        case .replyBackupWithCut, .replyBackupStatus: return try reply(tag)
         case .requestBackup, .requestVersionFloor, .requestTrimmedList: return try request(tag)
         case .replyBackup, .replyTrimmedList: return try reply(tag)
+        case .requestHold, .requestRelease: return try request(tag)
+        case .replyHeld, .replyReleased: return try reply(tag)
         case .requestSaveCursor, .requestCursor, .requestApplication: return try request(tag)
+        case .requestConfirmScans, .requestConfirmedGet: return try request(tag)
+        case .replyScansConfirmed: return try reply(tag)
         case .replyCursor, .replyApplication: return try reply(tag)
         case .requestOperation, .requestList, .requestReplica, .requestWatch, .requestDetour: return try request(tag)
         case .replyOutcome, .replyList, .replyReplica, .replyChanges, .replyChangesWithTransactions:
             return try reply(tag)
+        case .timeQuery: return .time(try timeQuery())
+        case .timeReading: return .time(try timeReading())
         case .journalQuery: return .journal(.query)
         case .journalLastKnownMark: return .journal(.lastKnownMark(try flag() ? try journalMark() : nil))
         case .journalReached: return .journal(.reached(try journalMark()))
@@ -117,7 +125,9 @@ extension PeerReader {
         case .tombstoneHeld: return .tombstoneHeld(try key(), try version(), holds: try flag())
         case .purge: return .purge(try key(), try version())
         case .predecessor: return .predecessor(try ballot(), try history())
-        case .requestSaveCursor, .requestCursor, .replyCursor, .requestApplication, .replyApplication:
+        case .requestConfirmedGet, .requestConfirmScans, .replyScansConfirmed, .requestSaveCursor, .requestCursor,
+            .replyCursor,
+            .requestApplication, .replyApplication:
             throw .unknownTag(.message, tag.rawValue)
         case .leadershipRequest: return .leadershipRequest
         case .handOver: return .handOver
@@ -133,8 +143,10 @@ extension PeerReader {
         case .rejected: return .rejected(try rejection())
         case .accept, .accepted, .confirm, .confirmed, .verify, .verified, .copy, .copied, .copyAll, .copiedAll, .query,
             .queryResult, .apply, .applied,
-            .journalQuery, .journalLastKnownMark, .journalReached,
+            .journalQuery, .journalLastKnownMark, .journalReached, .timeQuery, .timeReading,
             .requestBackup, .replyBackup, .requestVersionFloor,
+            .requestBackupPass, .replyBackupWithCut, .requestBackupStatus, .replyBackupStatus,
+            .requestHold, .replyHeld, .requestRelease, .replyReleased,
             .register, .promisedRegister, .requestOperation, .requestList, .requestReplica, .requestWatch,
             .requestDetour, .replyOutcome, .replyList, .requestTrimmedList, .replyTrimmedList,
             .replyReplica, .replyChanges, .replyChangesWithTransactions:

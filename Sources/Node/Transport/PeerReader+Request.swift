@@ -15,6 +15,12 @@ extension PeerReader {
                 tag == .requestDetour
                     ? .detour(partition, operation, timeoutMilliseconds: timeout)
                     : .operation(partition, operation, timeoutMilliseconds: timeout))
+        case .requestConfirmedGet:
+            let (partition, timeout, key) = (PartitionID(try number(UInt16.self)), try number(UInt32.self), try key())
+            let confirmation = ReadConfirmation(
+                epoch: try number(UInt64.self), ballot: try ballot(), bucket: try number(UInt64.self),
+                version: try number(UInt64.self))
+            return .request(id: id, .confirmedGet(partition, key, confirmation, timeoutMilliseconds: timeout))
         case .requestList, .requestTrimmedList:
             let partitions = try partitions()
             let prefix = try bytes(try readCount(minimumBytesEach: 1))
@@ -23,8 +29,16 @@ extension PeerReader {
             let trimming: ListTrimming = tag == .requestList ? ListTrimming() : try trimming()
             return .request(
                 id: id, .list(partitions, prefix: prefix, after: after, limit: limit, values: values, trimming))
-        case .requestBackup:
-            return .request(id: id, .backup(PartitionID(try number(UInt16.self)), try backupRequest()))
+        case .requestHold:
+            return .request(id: id, .hold(try partitions(), limit: try number(UInt32.self), try holdSubject()))
+        case .requestRelease: return .request(id: id, .release(try holdRelease()))
+        case .requestBackup, .requestBackupPass:
+            let partition = PartitionID(try number(UInt16.self))
+            return .request(id: id, .backup(partition, try backupRequest(hasPass: tag == .requestBackupPass)))
+        case .requestBackupStatus: return .request(id: id, .backupStatus(try backupID(), ends: try flag()))
+        case .requestConfirmScans:
+            return .request(
+                id: id, .confirmScans(try scanClaims(), prefix: try bytes(try readCount(minimumBytesEach: 1))))
         case .requestVersionFloor:
             return .request(id: id, .versionFloor(PartitionID(try number(UInt16.self)), try number(UInt64.self)))
         case .requestApplication:
@@ -54,7 +68,12 @@ extension PeerReader {
         switch tag {
         case .replyOutcome: return .reply(id: id, .outcome(try outcome()))
         case .replyList, .replyTrimmedList: return .reply(id: id, try list(isTrimmed: tag == .replyTrimmedList))
-        case .replyBackup: return .reply(id: id, .backup(try backupReply()))
+        case .replyHeld: return .reply(id: id, .held(id: try number(UInt64.self), try heldPartitions()))
+        case .replyReleased: return .reply(id: id, .released(try holdResult()))
+        case .replyBackup, .replyBackupWithCut:
+            return .reply(id: id, .backup(try backupReply(hasCut: tag == .replyBackupWithCut)))
+        case .replyBackupStatus: return .reply(id: id, .backupStatus(urgent: try partitions()))
+        case .replyScansConfirmed: return .reply(id: id, .scansConfirmed(try partitions()))
         case .replyApplication: return .reply(id: id, .application(try bytes(try readCount(minimumBytesEach: 1))))
         case .replyCursor: return .reply(id: id, .cursor(try bytes(try readCount(minimumBytesEach: 1))))
         case .replyReplica: return .reply(id: id, .replica(try replicaResponse()))
@@ -66,7 +85,7 @@ extension PeerReader {
 
     /// Reads a page of a listing. The records are not verified, because a listing may omit their values, which the
     /// checksums cover.
-    private mutating func list(isTrimmed: Bool) throws(PeerCodecError) -> PeerReply {
+    mutating func list(isTrimmed: Bool) throws(PeerCodecError) -> PeerReply {
         let resumeAfter = try optionalKey()
         let unavailable = try partitions()
         let entries: [KeyRecord] = try records()
@@ -83,7 +102,7 @@ extension PeerReader {
         return .list(entries, resumeAfter: resumeAfter, unavailable: unavailable, trimmed)
     }
 
-    private mutating func trimming() throws(PeerCodecError) -> ListTrimming {
+    mutating func trimming() throws(PeerCodecError) -> ListTrimming {
         var trimming = ListTrimming()
         trimming.delimiter = try bytes(try readCount(minimumBytesEach: 1))
         trimming.end = try optionalKey()

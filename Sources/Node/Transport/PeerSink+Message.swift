@@ -2,6 +2,11 @@ internal import KVPeers
 internal import KVProtocols
 internal import KVReplication
 
+/// A noncopyable view of a message in an array, like `OperationInPlace`. It has the memory layout of its one field.
+private struct MessageInPlace: ~Copyable {
+    let message: PeerMessage
+}
+
 /// The layout of replication messages, which partition state machines exchange: tag u8, partition u16, epoch u64,
 /// ballot (u64, u32), purge epoch u64, then the fields of the `Message` case. With `PeerTag.sameHeaderFlag` in the tag,
 /// the fields from partition to purge epoch are omitted, and equal those of the previous replication message in the
@@ -25,8 +30,24 @@ extension PeerSink {
         case .request(let id, let request): put(id, request)
         case .reply(let id, let reply): put(id, reply)
         case .journal(let message): put(journal: message)
+        case .time(let message): put(time: message)
         }
     }
+
+    /// Writes one of the messages without copying it, which would cost as much as encoding it.
+    @inline(__always)
+    mutating func put(_ messages: [PeerMessage], at index: Int) {
+        precondition(messages.indices.contains(index), "no message at \(index)")
+        messages.withUnsafeBufferPointer { buffer in
+            guard let start = UnsafeRawPointer(buffer.baseAddress)?.assumingMemoryBound(to: MessageInPlace.self)
+            else { return }
+            put(inPlace: start[index])
+        }
+    }
+
+    /// It is not inlined, because the compiler would then copy the borrowed message.
+    @inline(never)
+    private mutating func put(inPlace item: borrowing MessageInPlace) { put(item.message) }
 
     @inline(__always)
     private mutating func putHeader(_ tag: PeerTag, _ partition: PartitionID, _ header: Header) {
@@ -194,7 +215,7 @@ extension PeerSink {
     }
 
     @inline(__always)
-    mutating func put(_ key: Key?) { put(key ?? Key(unchecked: [])) }
+    mutating func put(_ key: Key?) { if let key { put(key) } else { put(0 as UInt16) } }
 
     @inline(__always)
     mutating func put(_ record: Record) {

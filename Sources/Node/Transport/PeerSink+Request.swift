@@ -7,21 +7,27 @@ extension PeerSink {
     mutating func put(_ id: UInt64, _ request: PeerRequest) {
         switch request {
         case .operation(let partition, let operation, let timeoutMilliseconds):
-            put(PeerTag.requestOperation.rawValue)
-            put(id)
+            put(PeerTag.requestOperation, id)
             put(partition.rawValue)
             put(timeoutMilliseconds)
             put(operation)
+        case .confirmedGet(let partition, let key, let confirmation, let timeoutMilliseconds):
+            put(PeerTag.requestConfirmedGet, id)
+            put(partition.rawValue)
+            put(timeoutMilliseconds)
+            put(key)
+            put(confirmation.epoch)
+            put(confirmation.ballot)
+            put(confirmation.bucket)
+            put(confirmation.version)
         case .detour(let partition, let operation, let timeoutMilliseconds):
-            put(PeerTag.requestDetour.rawValue)
-            put(id)
+            put(PeerTag.requestDetour, id)
             put(partition.rawValue)
             put(timeoutMilliseconds)
             put(operation)
         case .list(let partitions, let prefix, let after, let limit, let values, let trimming):
             let isTrimmed: Bool = trimming != ListTrimming()
-            put((isTrimmed ? PeerTag.requestTrimmedList : .requestList).rawValue)
-            put(id)
+            put(isTrimmed ? PeerTag.requestTrimmedList : .requestList, id)
             put(partitions)
             put(count: prefix.count)
             put(prefix)
@@ -29,41 +35,51 @@ extension PeerSink {
             put(limit)
             put(values)
             if isTrimmed { put(trimming) }
+        case .hold(let partitions, let limit, let subject):
+            put(PeerTag.requestHold, id)
+            put(partitions)
+            put(limit)
+            put(subject)
+        case .release(let release):
+            put(PeerTag.requestRelease, id)
+            put(release)
+        case .confirmScans(let claims, let prefix):
+            put(PeerTag.requestConfirmScans, id)
+            put(claims)
+            put(count: prefix.count)
+            put(prefix)
         case .backup(let partition, let request):
-            put(PeerTag.requestBackup.rawValue)
-            put(id)
+            put(request.pass == nil ? PeerTag.requestBackup : .requestBackupPass, id)
             put(partition.rawValue)
             put(backup: request)
+        case .backupStatus(let backup, let ends):
+            put(PeerTag.requestBackupStatus, id)
+            put(backup: backup)
+            put(ends)
         case .versionFloor(let partition, let counter):
-            put(PeerTag.requestVersionFloor.rawValue)
-            put(id)
+            put(PeerTag.requestVersionFloor, id)
             put(partition.rawValue)
             put(counter)
         case .application(let partition, let request, let mayRelay):
-            put(PeerTag.requestApplication.rawValue)
-            put(id)
+            put(PeerTag.requestApplication, id)
             put(partition.rawValue)
             put(mayRelay)
             put(count: request.count)
             put(request)
         case .saveCursor(let checkpoint, let cursor):
-            put(PeerTag.requestSaveCursor.rawValue)
-            put(id)
+            put(PeerTag.requestSaveCursor, id)
             put(checkpoint)
             put(count: cursor.count)
             put(cursor)
         case .cursor(let checkpoint):
-            put(PeerTag.requestCursor.rawValue)
-            put(id)
+            put(PeerTag.requestCursor, id)
             put(checkpoint)
         case .replica(let partition, let key):
-            put(PeerTag.requestReplica.rawValue)
-            put(id)
+            put(PeerTag.requestReplica, id)
             put(partition.rawValue)
             put(key)
         case .watch(let partitions, let prefix, let values, let waitMilliseconds):
-            put(PeerTag.requestWatch.rawValue)
-            put(id)
+            put(PeerTag.requestWatch, id)
             put(partitions)
             put(count: prefix.count)
             put(prefix)
@@ -75,39 +91,45 @@ extension PeerSink {
     mutating func put(_ id: UInt64, _ reply: PeerReply) {
         switch reply {
         case .outcome(let outcome):
-            put(PeerTag.replyOutcome.rawValue)
-            put(id)
+            put(PeerTag.replyOutcome, id)
             put(outcome)
         case .list(let entries, let resumeAfter, let unavailable, let trimmed):
             let isTrimmed: Bool = trimmed != TrimmedParts()
-            put((isTrimmed ? PeerTag.replyTrimmedList : .replyList).rawValue)
-            put(id)
+            put(isTrimmed ? PeerTag.replyTrimmedList : .replyList, id)
             put(resumeAfter)
             put(unavailable)
             put(entries)
             if isTrimmed { put(trimmed) }
+        case .held(let hold, let partitions):
+            put(PeerTag.replyHeld, id)
+            put(hold)
+            put(held: partitions)
+        case .released(let result):
+            put(PeerTag.replyReleased, id)
+            put(result)
+        case .scansConfirmed(let partitions):
+            put(PeerTag.replyScansConfirmed, id)
+            put(partitions)
         case .backup(let reply):
-            put(PeerTag.replyBackup.rawValue)
-            put(id)
+            put(reply.cut == nil ? PeerTag.replyBackup : .replyBackupWithCut, id)
             put(backup: reply)
+        case .backupStatus(let urgent):
+            put(PeerTag.replyBackupStatus, id)
+            put(urgent)
         case .application(let response):
-            put(PeerTag.replyApplication.rawValue)
-            put(id)
+            put(PeerTag.replyApplication, id)
             put(count: response.count)
             put(response)
         case .cursor(let cursor):
-            put(PeerTag.replyCursor.rawValue)
-            put(id)
+            put(PeerTag.replyCursor, id)
             put(count: cursor.count)
             put(cursor)
         case .replica(let response):
-            put(PeerTag.replyReplica.rawValue)
-            put(id)
+            put(PeerTag.replyReplica, id)
             put(response)
         case .changes(let entries, let reached, let lost, let unavailable):
             let hasTransactions = entries.contains { $0.transaction != nil }
-            put((hasTransactions ? PeerTag.replyChangesWithTransactions : .replyChanges).rawValue)
-            put(id)
+            put(hasTransactions ? PeerTag.replyChangesWithTransactions : .replyChanges, id)
             put(reached)
             put(lost)
             put(unavailable)
@@ -120,7 +142,13 @@ extension PeerSink {
         }
     }
 
-    private mutating func put(_ trimming: ListTrimming) {
+    @inline(__always)
+    private mutating func put(_ tag: PeerTag, _ id: UInt64) {
+        put(tag.rawValue)
+        put(id)
+    }
+
+    mutating func put(_ trimming: ListTrimming) {
         put(count: trimming.delimiter.count)
         put(trimming.delimiter)
         put(trimming.end)
@@ -129,13 +157,13 @@ extension PeerSink {
         put(trimming.countsOnly)
     }
 
-    private mutating func put(_ trimmed: TrimmedParts) {
+    mutating func put(_ trimmed: TrimmedParts) {
         put(UInt32(clamping: trimmed.keyCount))
         put(count: trimmed.valueSizes.count)
         for size in trimmed.valueSizes { put(UInt32(clamping: size)) }
     }
 
-    private mutating func put(_ partitions: [PartitionID]) {
+    mutating func put(_ partitions: [PartitionID]) {
         put(count: partitions.count)
         for partition in partitions { put(partition.rawValue) }
     }

@@ -71,6 +71,21 @@ enum PeerTag: UInt8 {
     // Since cluster level 11: `requestList` followed by a `ListTrimming`, and `replyList` followed by `TrimmedParts`.
     case requestTrimmedList = 89
     case replyTrimmedList = 90
+    // Since cluster level 12.
+    case requestHold = 91
+    case replyHeld = 92
+    case requestRelease = 93
+    case replyReleased = 94
+    // `requestBackup` followed by a pass number, and `replyBackup` followed by a cut.
+    case requestBackupPass = 102
+    case replyBackupWithCut = 103
+    case requestBackupStatus = 104
+    case replyBackupStatus = 105
+    case requestConfirmScans = 97
+    case replyScansConfirmed = 98
+    case requestConfirmedGet = 99
+    case timeQuery = 110
+    case timeReading = 111
 
     /// A flag in the tag of a message whose partition and header equal those of the previous message in the frame.
     static let sameHeaderFlag: UInt8 = 0x80

@@ -9,8 +9,7 @@ struct Credentials {
     private let access: AccessControl?
     private let databasePrefix: Bytes
     private let readOnlyConnectionLimit: ConnectionLimit
-    /// The token, in the form of an HTTP `Authorization` header value.
-    private var authorization: String?
+    private var verifiedToken: VerifiedToken?
     /// The connection's permit from `readOnlyConnectionLimit`, if it last authenticated with a read-only token. The
     /// connection counts towards that limit even after RESET.
     private var permit: ConnectionLimit.Permit?
@@ -26,12 +25,9 @@ struct Credentials {
     }
 
     var readOnlyTokenName: String? { permit?.tokenName }
-    var user: String { authorization == nil ? "default" : grant?.name ?? "default" }
+    var user: String { verifiedToken == nil ? "default" : grant?.name ?? "default" }
 
-    var isRevoked: Bool {
-        guard let access, let authorization, let grant else { return false }
-        return !access.isStillValid(authorization: authorization, grant)
-    }
+    var isRevoked: Bool { verifiedToken?.isStillValid == false }
 
     /// Authenticates the connection, or throws the error reply.
     /// - Parameter arguments: the token, optionally after a user name. The user name is ignored, because a token
@@ -63,7 +59,8 @@ struct Credentials {
         if newGrant.readOnlyTokenName != readOnlyTokenName {
             permit = try newGrant.readOnlyTokenName.map(acquirePermit)
         }
-        (authorization, grant, hasAuthenticated) = (headerValue, newGrant, true)
+        verifiedToken = VerifiedToken(authorization: headerValue, grant: newGrant, access: access)
+        (grant, hasAuthenticated) = (newGrant, true)
     }
 
     private func acquirePermit(for tokenName: String) throws -> ConnectionLimit.Permit {
@@ -74,6 +71,6 @@ struct Credentials {
     mutating func releasePermit() { permit = nil }
 
     mutating func logOut() {
-        if access != nil { (authorization, grant) = (nil, nil) }
+        if access != nil { (verifiedToken, grant) = (nil, nil) }
     }
 }

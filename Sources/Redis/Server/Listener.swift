@@ -266,7 +266,7 @@ final class Listener: ClientHost {
 
     var now: UInt64 { clock() / 1_000_000 }
     var nowMicroseconds: UInt64 { clock() / 1_000 }
-    var wallMilliseconds: UInt64 { Clocks.wallMilliseconds() }
+    var wallMilliseconds: UInt64 { node.clusterTime }
 
     func call(_ message: Bytes, timeout: UInt64, completion: @escaping (ApplicationReply) -> Void) {
         // Capture `self` (`bound.value.0`) along with `completion` (`bound.value.1`), because `DatabaseClient` does not

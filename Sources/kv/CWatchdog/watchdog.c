@@ -23,7 +23,7 @@ enum {
 
 typedef struct {
     int64_t deadline;
-    char token[64];
+    char token[64], fixed_width_token[64];
     char owner[1100];
 } start_message;
 
@@ -77,7 +77,9 @@ static int await_start(int gate, char *const *command) {
     if (!receive(gate, &start, sizeof start)) return 126;
     close(gate);
     if (start.token[0] == 0 ||
-        (setenv("KV_FENCING_TOKEN", start.token, 1) == 0 && setenv("KV_LOCK_OWNER", start.owner, 1) == 0)) {
+        (setenv("KV_FENCING_TOKEN", start.token, 1) == 0 &&
+         setenv("KV_FENCING_TOKEN_FIXED_WIDTH", start.fixed_width_token, 1) == 0 &&
+         setenv("KV_LOCK_OWNER", start.owner, 1) == 0)) {
         sigset_t none;
         sigemptyset(&none);
         sigprocmask(SIG_SETMASK, &none, NULL);
@@ -240,9 +242,11 @@ int kv_watchdog_create(kv_watchdog *watchdog, char *const *command, int64_t grac
     return failure;
 }
 
-void kv_watchdog_start(kv_watchdog watchdog, int64_t deadline, const char *token, const char *owner) {
+void kv_watchdog_start(kv_watchdog watchdog, int64_t deadline, const char *token, const char *fixed_width_token,
+                       const char *owner) {
     start_message start = {.deadline = deadline};
     snprintf(start.token, sizeof start.token, "%s", token);
+    snprintf(start.fixed_width_token, sizeof start.fixed_width_token, "%s", fixed_width_token);
     snprintf(start.owner, sizeof start.owner, "%s", owner);
     post(watchdog.socket, &start, sizeof start);
 }

@@ -11,9 +11,6 @@ struct TargetOptions: ParsableArguments {
     static let defaultURL = "http://127.0.0.1:8000"
     /// The URLs of the nodes in the built-in configuration.
     static let defaultNodeURLs = (8001...8004).map { "http://127.0.0.1:\($0)" }
-    /// Maps each of `defaultNodeURLs` to the URL of its control port after `kv init --embedded-controller`.
-    static let defaultControlURLs: [String: String] = Dictionary(
-        uniqueKeysWithValues: defaultNodeURLs.enumerated().map { ($1, "http://127.0.0.1:\(8000 + 100 * $0)") })
     private static let maximumEndpoints = 64
 
     @Option(
@@ -48,22 +45,21 @@ struct TargetOptions: ParsableArguments {
         return urls.isEmpty ? [list] : urls
     }
 
-    /// A client for key operations, optionally directed at one node.
+    /// A client for key operations, optionally directed at one node. It uses only `endpoints`.
     /// - Parameter writesInternalRecords: whether servers let the client write the internal records of Redis databases.
-    func client(node: String? = nil, writesInternalRecords: Bool = false) -> CommandClient {
-        let servers: [Endpoint] = endpoints.map {
-            writesInternalRecords
-                ? Endpoint(url: $0.url, timeout: $0.timeout, transport: ClientSecurity.transportForInternalRecords) : $0
-        }
-        return CommandClient(servers, to: node.map { .node($0) } ?? .anyServer, areDefaults: urls == nil)
+    func store(node: String? = nil, writesInternalRecords: Bool = false) throws(CommandFailure) -> StoreClient {
+        let store = try StoreClient(
+            endpoints, to: node.map { .node($0) } ?? .anyServer, serverTimeout: .milliseconds(timeoutMilliseconds),
+            acceptsGuess: urls == nil ? DefaultCluster(endpoint(Self.defaultURL)).contains : nil)
+        return writesInternalRecords ? store.writingInternalRecords() : store
     }
 
     /// A client for requests that only the controller handles.
-    func controllerClient() -> CommandClient { CommandClient(endpoints, to: .controller, areDefaults: urls == nil) }
+    func controllerClient() throws(CommandFailure) -> StoreClient { try store().controller() }
 
     /// One controller client for each endpoint that the user specified.
-    func controllerClients() -> [CommandClient] {
-        urls?.map { CommandClient([endpoint($0)], to: .controller) } ?? [controllerClient()]
+    func controllerClients() throws -> [StoreClient] {
+        try urls?.map { try StoreClient([endpoint($0)], to: .controller) } ?? [controllerClient()]
     }
 
     /// The client-side timeout. It is slightly longer than the server's, because the server can report the outcome more

@@ -28,11 +28,6 @@ enum ClientSecurity {
         }
     }
 
-    /// Like `transportFromEnvironment`, for requests that may write the internal records of Redis databases.
-    static let transportForInternalRecords: Result<Transport, CommandFailure> = transportFromEnvironment.map {
-        Transport($0.access, isTracingEnabled: false, writesInternalRecords: true)
-    }
-
     /// Returns the transport for a process that belongs to `cluster`. It uses the cluster's certificates and no token.
     static func transport(forProcessIn cluster: ServerSecurity) -> Transport {
         Transport(Access(tlsSettings: cluster.certificates?.client, token: nil))

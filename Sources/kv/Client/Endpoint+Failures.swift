@@ -5,6 +5,19 @@ import KVSystem
 
 /// Converts failed requests to error messages and exit codes.
 extension Endpoint {
+    static func failure(_ attempt: FailedAttempt) async -> CommandFailure {
+        let server = Endpoint(url: attempt.address.url, timeout: .zero)
+        switch attempt.reason {
+        case .noResponse(let failure):
+            let caPath: String? = TargetOptions.environmentVariable("KV_CA")
+            let expiry =
+                failure.isUntrusted ? await CertificateDates.expiryMessage(at: server.url, caPath: caPath) : nil
+            return server.failure(failure, isWrite: attempt.isWrite, expiryMessage: expiry)
+        case .response(let response): return server.failure(response, isWrite: attempt.isWrite)
+        case .unusable(let message, let isTransient): return CommandFailure(.error, message, isTransient: isTransient)
+        }
+    }
+
     /// Returns the error for a request that got no response.
     /// - Parameter expiryMessage: a message about the expired certificate, if an expired certificate made the handshake
     ///   fail.

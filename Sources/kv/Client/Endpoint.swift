@@ -3,11 +3,8 @@ import KVClient
 import KVDocuments
 import KVSystem
 
-/// One address of a cluster, as the user gave it: either a node, or the controller, which forwards key requests.
-///
-/// An endpoint sends each request once, and only to its own server. It does not retry, because the server already waits
-/// for a leader until the request's timeout. It does not contact other nodes, because their addresses may be
-/// unreachable from the user's machine.
+/// One server's address, with the credentials for it. Commands use an endpoint directly to ask one particular server,
+/// once. Requests that any of several servers can handle go through a `StoreClient`.
 struct Endpoint: Sendable {
     /// The address as `http://host:port` or `https://host:port`, followed by its path if it has one, without a trailing
     /// slash. If the address is invalid, this is the original text.
@@ -16,8 +13,6 @@ struct Endpoint: Sendable {
     /// The expected cluster ID. It is set if the address was discovered instead of given by the user, so that a server
     /// of another cluster rejects the requests.
     var clusterID: String?
-    /// Whether the probe found a control port that could not reach a working controller.
-    var lacksController = false
     private let address: Result<ServerAddress, CommandFailure>
     /// The transport, or the error from creating it. The first request throws that error.
     private let transport: Result<Transport, CommandFailure>
@@ -41,9 +36,6 @@ struct Endpoint: Sendable {
 
     var usesTLS: Bool { url.hasPrefix("https://") }
 
-    /// Whether the URL has a path, as it may behind a reverse proxy.
-    var hasPath: Bool { url.count { $0 == "/" } > 2 }
-
     /// Returns an endpoint for another server, with the same credentials and timeout.
     func sibling(at url: String) -> Endpoint { Endpoint(url: url, timeout: timeout, transport: transport) }
 
@@ -53,13 +45,10 @@ struct Endpoint: Sendable {
         return endpoint
     }
 
-    /// Checks the address and the credentials without sending anything.
-    func validate() throws(CommandFailure) { _ = try validatedConnection() }
-
     /// Returns the validated address and transport.
     /// - Throws: `CommandFailure` if the address or an environment variable is invalid, or a token would be sent
     ///   without TLS.
-    private func validatedConnection() throws(CommandFailure) -> (ServerAddress, Transport) {
+    func validatedConnection() throws(CommandFailure) -> (ServerAddress, Transport) {
         let (address, transport) = (try address.get(), try transport.get())
         guard transport.access.canSendTokenSafely(to: address) else {
             throw CommandFailure(
@@ -82,13 +71,8 @@ struct Endpoint: Sendable {
                 method, target, to: address, headers: headers + Transport.headers(clusterID: clusterID), body: body,
                 within: timeout)
         } catch {
-            throw failure(error, isWrite: method != .get, expiryMessage: await certificateExpiryMessage(after: error))
+            throw await Self.failure(FailedAttempt(address, .noResponse(error), isWrite: method != .get))
         }
-    }
-
-    private func certificateExpiryMessage(after transportFailure: TransportFailure) async -> String? {
-        guard transportFailure.isUntrusted else { return nil }
-        return await CertificateDates.expiryMessage(at: url, caPath: TargetOptions.environmentVariable("KV_CA"))
     }
 
     /// Like `send`, but requires a status below 300.
@@ -99,41 +83,7 @@ struct Endpoint: Sendable {
     ) async throws(CommandFailure) -> ServerResponse {
         let response = try await send(method, target, headers: headers, body: body)
         if response.status >= 300 { throw failure(response, isWrite: method != .get) }
-        guard !target.hasPrefix("/kv/") || response.isFromNode else {
-            throw Endpoint.foreignResponseFailure(response, from: url, isWrite: method != .get)
-        }
         return response
-    }
-
-    /// Opens a stream of server-sent events.
-    /// - Parameter id: the ID of the last event that was read. The server resumes after that event.
-    func events(_ target: String, after id: String?, heartbeatSeconds: Int? = nil) async throws(CommandFailure)
-        -> EventStream
-    {
-        let (address, transport) = try validatedConnection()
-        let response: Transport.EventResponse
-        do throws(TransportFailure) {
-            response = try await transport.events(
-                target, from: address, headers: Transport.headers(clusterID: clusterID), after: id,
-                heartbeatSeconds: heartbeatSeconds, within: timeout)
-        } catch {
-            throw failure(error, isWrite: false, expiryMessage: await certificateExpiryMessage(after: error))
-        }
-        switch response {
-        case .events(let events): return events
-        case .response(let response): throw failure(response, isWrite: false)
-        }
-    }
-
-    /// A client for bulk operations on this address's whole cluster. Requests go directly to each key's leader, and
-    /// writes that were not applied are retried until `timeout`.
-    func makeStoreClient(fallbacks: [Endpoint]) throws(CommandFailure) -> StoreClient {
-        let (address, transport) = try validatedConnection()
-        var addresses = [address]
-        for fallback in fallbacks { addresses.append(try fallback.validatedConnection().0) }
-        var store = StoreClient(addresses, transport, timeout)
-        store.log = ClientLog { Terminal.printError($0) }
-        return store
     }
 
     /// Fetches and decodes the JSON document at `target`, which is a path and query.

@@ -16,9 +16,11 @@ struct KeySearch {
 
     /// Returns at most `limit` matching keys. Call `endProgress` before printing them.
     mutating func nextPage(
-        _ reader: KeyReader, _ prefix: String?, cursor: String?, limit: Int, _ options: [(String, String?)]
+        _ context: TransferContext, _ prefix: String?, cursor: String?, limit: Int, _ options: [(String, String?)]
     ) async throws -> KeysDocument {
-        let page = try await reader.list(prefix, cursor: cursor, limit: limit, options + [("match", text)]).page
+        let page = try await context.list(
+            prefix, cursor: cursor, limit: limit, options + [("match", text)], acceptsPartialPages: true
+        ).page
         scannedCount &+= page.scanned ?? 0
         progress.show("searched", UInt64(clamping: scannedCount), of: 0)
         return page

@@ -9,7 +9,9 @@ struct Table {
     init(_ header: String...) { self.header = header }
 
     /// Adds a row, which must have one cell for each column of the header.
-    mutating func add(_ row: String...) {
+    mutating func add(_ row: String...) { add(row) }
+
+    mutating func add(_ row: [String]) {
         precondition(row.count == header.count)
         rows.append(row.map { Terminal.printable($0) })
     }

@@ -7,7 +7,7 @@ struct UsageScan: Sendable {
     /// How long a page of a listing is retried while partitions are unavailable, as during a failover.
     private static let retryTime: Duration = .seconds(10)
 
-    let reader: KeyReader
+    let context: TransferContext
 
     /// Visits the keys with the prefix in byte order. `isInternal` marks the internal records of a Redis database that
     /// belong to no key, unless the prefix selects internal records.
@@ -36,7 +36,7 @@ struct UsageScan: Sendable {
         var collections: [(key: String, pagePrefix: String)] = []
         for entry in entries {
             guard let name = RedisRecordName(entry.key),
-                let tree = try await RedisDatabases(reader: reader).treeID(of: entry)
+                let tree = try await RedisDatabases(context: context).treeID(of: entry)
             else { continue }
             collections.append((entry.key, name.pagePrefix(ofTree: tree)))
         }
@@ -63,7 +63,7 @@ struct UsageScan: Sendable {
 
     private func list(_ prefix: String, cursor: String?, preview: Int) async throws -> KeysDocument {
         try await Retry(for: Self.retryTime).run(timeoutMessage: { $0 }) {
-            try await reader.list(prefix, cursor: cursor, [("preview", String(preview))]).page
+            try await context.list(prefix, cursor: cursor, [("preview", String(preview))]).page
         }
     }
 }

@@ -2,6 +2,7 @@ import ArgumentParser
 import FoundationEssentials
 import KVClient
 import KVDocuments
+import KVProtocols
 import KVServer
 
 /// `kv alarm`
@@ -24,7 +25,7 @@ struct ListAlarms: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let client = target.controllerClient()
+        let client = try target.controllerClient()
         let health: HealthDocument = try await client.fetchDocument("/health", as: HealthDocument.self)
         let (nodes, isSplit): ([String], Bool) = (
             health.alarm ?? [], health.reasonCodes.contains(.clusterSplit)
@@ -51,7 +52,7 @@ struct AcknowledgeAlarm: AsyncParsableCommand {
     @OptionGroup var target: TargetOptions
 
     func run() async throws {
-        let client = target.controllerClient()
+        let client = try target.controllerClient()
         let response = try await client.request(.post, "/alarm/acknowledge")
         let names = try client.decode(AcknowledgedDocument.self, from: response).acknowledged
         Output.note(
@@ -68,7 +69,7 @@ struct DismissSplit: AsyncParsableCommand {
     @OptionGroup var target: TargetOptions
 
     func run() async throws {
-        let client: CommandClient = target.controllerClient()
+        let client: StoreClient = try target.controllerClient()
         let response: ServerResponse = try await client.request(.post, "/alarm/acknowledge?split=true")
         let names: [String] = try client.decode(AcknowledgedDocument.self, from: response).acknowledged
         Output.note(

@@ -29,7 +29,7 @@ struct BootstrapCluster: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let clients: [CommandClient] = target.controllerClients()
+        let clients: [StoreClient] = try target.controllerClients()
         let id: String = try await Retry(for: .milliseconds(wait.milliseconds)).runReportingWaits {
             let document: BootstrapDocument = try await request(through: clients)
             guard let id = document.clusterID else {
@@ -42,15 +42,15 @@ struct BootstrapCluster: AsyncParsableCommand {
 
     /// Sends the bootstrap request to each endpoint in turn. Only the first node in the cluster's configuration accepts
     /// the request. That node may be any of the endpoints, and may still be starting.
-    private func request(through clients: [CommandClient]) async throws(CommandFailure) -> BootstrapDocument {
+    private func request(through clients: [StoreClient]) async throws(CommandFailure) -> BootstrapDocument {
         var failures: [CommandFailure] = []
         for client in clients {
-            do throws(CommandFailure) {
+            do {
                 let response: ServerResponse = try await client.request(
                     .post, target.pathWithQuery("/bootstrap", [("from", from)]))
                 return try client.decode(BootstrapDocument.self, from: response)
             } catch {
-                failures.append(error)
+                failures.append(CommandFailure(converting: error))
             }
         }
         throw CommandFailure(combining: failures)

@@ -29,7 +29,7 @@ struct CompactBackend: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let client = target.controllerClient()
+        let client = try target.controllerClient()
         if let name { return try await compact(name, client) }
         var failed: [String] = []
         for name in try await client.fetchDocument("/nodes", as: NodesDocument.self).nodes.map(\.name).sorted() {
@@ -43,7 +43,7 @@ struct CompactBackend: AsyncParsableCommand {
         guard failed.isEmpty else { throw CommandFailure(.error, "not compacted: \(failed.joined(separator: ", "))") }
     }
 
-    private func compact(_ name: String, _ client: CommandClient) async throws {
+    private func compact(_ name: String, _ client: StoreClient) async throws {
         let path = "/nodes/\(name.percentEncoded)"
         let before = try await client.fetchDocument(path, as: NodeDocument.self)
         // Until the node has sent a heartbeat, the controller does not know the node's last backend change (a
@@ -77,7 +77,7 @@ struct CompactBackend: AsyncParsableCommand {
     /// Returns the backend change (a compaction or conversion) that began after `before` was read. Throws a transient
     /// failure until such a change has begun.
     private static func fetchNewBackendChange(
-        after before: NodeDocument, at path: String, _ client: CommandClient
+        after before: NodeDocument, at path: String, _ client: StoreClient
     ) async throws -> BackendChangeDocument {
         let node = try await client.fetchDocument(path, as: NodeDocument.self)
         guard (node.id, node.boot) == (before.id, before.boot) else {

@@ -149,7 +149,7 @@ struct CompareBackends: AsyncParsableCommand {
         var sampler = try CompareBackends.withUsageErrors { () throws(StorageError) in
             try CompareSampler(keys: keys ?? CompareData.defaultKeyCount)
         }
-        var reader = try SnapshotReader(read: SnapshotInput(file).read)
+        var reader = try SnapshotInput(file).reader()
         let bar = ProgressBar()
         defer { bar.erase() }
         while let records = try reader.next() {

@@ -20,7 +20,7 @@ struct Count: AsyncParsableCommand {
     private var prefix: String? { keys.prefix }
 
     func run() async throws {
-        let count: Int = try await countKeys(KeyReader(target, node: node))
+        let count: Int = try await countKeys(target.context(node: node))
         switch output.output ?? .raw {
         case .raw: Output.line(String(count))
         case .json: Output.line("{\"count\":\(count)}")
@@ -31,17 +31,17 @@ struct Count: AsyncParsableCommand {
         }
     }
 
-    private func countKeys(_ reader: KeyReader) async throws -> Int {
+    private func countKeys(_ context: TransferContext) async throws -> Int {
         var mayHaveRedisRecords: Bool = internalRecords.hidesInternalRecords(under: prefix)
         if mayHaveRedisRecords, prefix?.isEmpty ?? true {
             // The keys of a Redis database start with a hash tag. Most clusters have no such key, and can use the
             // faster server-side count.
-            let page: KeysDocument = try await reader.list("{", cursor: nil, limit: 1).page
+            let page: KeysDocument = try await context.list("{", cursor: nil, limit: 1).page
             mayHaveRedisRecords = !page.keys.isEmpty || page.nextCursor != nil
         }
         guard mayHaveRedisRecords else {
-            return try await PrefixRequest(reader: reader, prefix: prefix).count(in: range)
+            return try await PrefixRequest(context: context, prefix: prefix).count(in: range.parameters)
         }
-        return try await InternalRecordFilter(reader: reader).count(prefix, in: range)
+        return try await InternalRecordFilter(context: context).count(prefix, in: range.parameters)
     }
 }

@@ -50,35 +50,36 @@ struct Delete: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let reader: KeyReader = KeyReader(
-            target, node: node, writesInternalRecords: internalRecords.treatsAsOrdinaryKeys)
-        if let key { return try await delete(key, reader) }
+        let context: TransferContext = try target.context(
+            node: node, writesInternalRecords: internalRecords.treatsAsOrdinaryKeys)
+        if let key { return try await delete(key, context) }
         guard !dryRun else {
-            Output.line(String(try await deletePrefix(reader)))
+            Output.line(String(try await deletePrefix(context)))
             return Output.note("dry run: no keys were deleted")
         }
-        try await undo.run(["del"] + (prefix.map { ["--prefix", $0] } ?? ["--all"]), reader) { recorder in
-            guard let recorder else { return Output.line(String(try await deletePrefix(reader))) }
+        try await undo.run(["del"] + (prefix.map { ["--prefix", $0] } ?? ["--all"]), context, target) { recorder in
+            guard let recorder else { return Output.line(String(try await deletePrefix(context))) }
             var deletion = UndoablePrefixDeletion(recorder, prefix: prefix ?? "")
-            Output.line(String(try await deletion.run { try await deletePrefix(reader) }))
+            Output.line(String(try await deletion.run { try await deletePrefix(context) }))
         }
     }
 
-    private func deletePrefix(_ reader: KeyReader) async throws -> Int {
-        var deletion = PrefixDeletion(reader, prefix: prefix ?? "")
+    private func deletePrefix(_ context: TransferContext) async throws -> Int {
+        var deletion = PrefixDeletion(context, prefix: prefix ?? "")
         return internalRecords.treatsAsOrdinaryKeys
-            ? try await PrefixRequest(reader: reader, prefix: prefix).delete(all: all, dryRun: dryRun)
+            ? try await PrefixRequest(context: context, prefix: prefix).delete(all: all, dryRun: dryRun)
             : try await deletion.run(isDryRun: dryRun)
     }
 
-    private func delete(_ key: String, _ reader: KeyReader) async throws {
-        let writeGuard: RedisWriteGuard? = internalRecords.treatsAsOrdinaryKeys ? nil : RedisWriteGuard(reader: reader)
+    private func delete(_ key: String, _ context: TransferContext) async throws {
+        let writeGuard: RedisWriteGuard? =
+            internalRecords.treatsAsOrdinaryKeys ? nil : RedisWriteGuard(context: context)
         let path: String = try target.pathForKey(key, [("node", node)])
         let condition: UndoableWrite.Headers = ifVersion.map { [("if-match", "\"\($0)\"")] } ?? []
         func send(_ condition: UndoableWrite.Headers) async throws -> ServerResponse {
-            try await reader.client.request(.delete, path, headers: condition)
+            try await context.request(.delete, path, headers: condition)
         }
-        try await undo.run(["del", key], reader) { recorder in
+        try await undo.run(["del", key], context, target) { recorder in
             let write: UndoableWrite? = recorder.map { UndoableWrite(recorder: $0, key: key, condition: condition) }
             if try await write?.run(after: { _ in nil }, send: send) != nil { return }
             if try await writeGuard?.deleteLargeCollection(key, ifVersion: ifVersion) == true { return }

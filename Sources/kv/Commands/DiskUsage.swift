@@ -32,7 +32,7 @@ struct DiskUsage: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let report: UsageTally.Report = try await scan(KeyReader(target))
+        let report: UsageTally.Report = try await scan(target.context())
         switch output.output ?? .table {
         case .json: Terminal.write(Output.json(try JSON.encode(report)))
         case .table: printTables(report)
@@ -44,17 +44,17 @@ struct DiskUsage: AsyncParsableCommand {
         }
     }
 
-    private func scan(_ reader: KeyReader) async throws -> UsageTally.Report {
+    private func scan(_ context: TransferContext) async throws -> UsageTally.Report {
         var prefix: String = keys.prefix ?? ""
         if prefix.isEmpty {
-            prefix = try await reader.client.fetchDocument("/whoami", as: PermissionsDocument.self).prefix
+            prefix = try await context.fetch("/whoami", as: PermissionsDocument.self).prefix
         }
         var tally = UsageTally(
             prefix: prefix, delimiters: delimiter.map { [Array($0.utf8)] } ?? UsageTally.defaultDelimiters, limit: limit
         )
         let progress = ProgressBar()
         defer { progress.erase() }
-        try await UsageScan(reader: reader).run(prefix) { key, size, isInternal in
+        try await UsageScan(context: context).run(prefix) { key, size, isInternal in
             if isInternal { tally.addOverhead(key: key, size: size) } else { tally.add(key: key, size: size) }
             if tally.total.keys.isMultiple(of: 100) { progress.show("scanned", UInt64(tally.total.keys), of: 0) }
         }

@@ -17,14 +17,14 @@ struct Drain: AsyncParsableCommand {
     var dryRun = false
 
     func run() async throws {
-        let client = target.controllerClient()
+        let client = try target.controllerClient()
         let path = "/nodes/\(name.percentEncoded)/drain"
         if dryRun { return try await showPlan(path, client) }
         _ = try await client.request(.post, path)
         Output.note("\(name) is being drained; run `kv nodes` to see how many replicas remain")
     }
 
-    private func showPlan(_ path: String, _ client: CommandClient) async throws {
+    private func showPlan(_ path: String, _ client: StoreClient) async throws {
         let response: ServerResponse
         do throws(CommandFailure) {
             response = try await client.request(.post, path + "?plan=true")
@@ -57,7 +57,7 @@ struct Undrain: AsyncParsableCommand {
     @Argument(help: "The node's name.") var name: String
 
     func run() async throws {
-        let client = target.controllerClient()
+        let client = try target.controllerClient()
         _ = try await client.request(.post, "/nodes/\(name.percentEncoded)/undrain")
         Output.note("\(name) can hold replicas again")
     }

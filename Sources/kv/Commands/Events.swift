@@ -23,7 +23,7 @@ struct Events: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let client = target.controllerClient()
+        let client = try target.controllerClient()
         var lastEventID: UInt64?
         repeat {
             let path = target.pathWithQuery(

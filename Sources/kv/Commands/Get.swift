@@ -18,7 +18,7 @@ struct Get: AsyncParsableCommand {
     @Argument(help: "The key.") var key: String
 
     func run() async throws {
-        let client = target.client(node: node)
+        let client = try target.store(node: node)
         let format = output.output ?? .raw
         let accept = format == .json ? "application/json" : "application/octet-stream"
         let response = try await client.request(.get, path(of: key), headers: [("accept", accept)])
@@ -44,7 +44,7 @@ struct Get: AsyncParsableCommand {
         try target.pathForKey(key, [("node", node), ("consistency", local ? "local" : nil)])
     }
 
-    private func readValue(_ key: String, _ client: CommandClient) async throws -> [UInt8]? {
+    private func readValue(_ key: String, _ client: StoreClient) async throws -> [UInt8]? {
         do {
             return try await client.request(.get, path(of: key), headers: [("accept", "application/octet-stream")]).body
         } catch let failure as CommandFailure where failure.code == .notFound {

@@ -14,7 +14,11 @@ struct Import: AsyncParsableCommand {
 
             With redis://[USER:PASSWORD@]HOST[:PORT][/DB], or rediss:// for TLS, it copies strings, hashes, lists, \
             sets, sorted sets and stream entries with their TTLs from a running server into a Redis database of \
-            the cluster. Without /DB, it copies all numbered databases.
+            the cluster. Without /DB, it copies all numbered databases. For a Redis Cluster, give the URLs of all \
+            masters.
+
+            Nothing is written if entries would change their meaning, as with etcd leases or Consul flags. The error \
+            explains what to do.
 
             Existing keys keep their values unless --overwrite is set. If any differ from the source, the command \
             lists them and exits with status 4. It also lists the entries that cannot be stored, imports the rest \
@@ -36,16 +40,20 @@ struct Import: AsyncParsableCommand {
 
     @Option(
         name: .customLong("lease-ttl"),
-        help: .duration("The TTL for keys that had an etcd lease. By default they do not expire."))
+        help: .duration("The TTL for keys that had an etcd lease. Required if there are any."))
     var leaseTTL: DurationArgument<Seconds>?
 
     @OptionGroup(title: "Redis options") var redis: RedisImportOptions
 
     @Argument(help: "The export file, - for standard input, or a Redis URL.", completion: .file()) var file: String
 
+    @Argument(help: ArgumentHelp("The other masters of a Redis Cluster.", valueName: "url"))
+    var otherMasters: [String] = []
+
     func validate() throws {
         if leaseTTL?.milliseconds == 0 { throw ValidationError("--lease-ttl must be greater than 0") }
         guard RedisImportOptions.isURL(file) else {
+            guard otherMasters.isEmpty else { throw ValidationError("specify one file, or concatenate them with cat") }
             guard redis.isEmpty else { throw ValidationError("the Redis options require a redis:// source") }
             return
         }
@@ -55,49 +63,25 @@ struct Import: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let reader = KeyReader(target, writesInternalRecords: true)
-        guard !dryRun else { return try await run(reader, recorder: nil) }
-        try await undo.run(["import"] + (overwrite ? ["--overwrite"] : []) + [file], reader, replacesValues: overwrite)
-        {
-            try await run(reader, recorder: $0)
+        let context = try target.context(writesInternalRecords: true)
+        guard !dryRun else { return try await run(context, recorder: nil) }
+        try await undo.run(
+            ["import"] + (overwrite ? ["--overwrite"] : []) + [file], context, target, replacesValues: overwrite
+        ) {
+            try await run(context, recorder: $0)
         }
     }
 
-    private func run(_ reader: KeyReader, recorder: UndoRecorder?) async throws {
+    private func run(_ context: TransferContext, recorder: UndoRecorder?) async throws {
         if RedisImportOptions.isURL(file) {
             try await recorder?.giveUp(UndoRecorder.redis)
-            return try await redis.run(from: file, overwrites: overwrite, isDryRun: dryRun)
+            return try await redis.run(from: [file] + otherMasters, overwrites: overwrite, isDryRun: dryRun)
         }
-        let sourceName: String = file == "-" ? "standard input" : file
-        var source = ExportReader(
-            JSONStream(try openInput(), inputName: sourceName),
-            leaseTTLMilliseconds: leaseTTL.map { UInt64($0.milliseconds) })
-        let client: CommandClient = reader.client
-        // Send one request without retries first, so that a wrong address fails immediately instead of being retried as
-        // if the cluster were down.
-        _ = try await client.request(.get, "/whoami")
-        let writer = ImportWriter(
-            store: try await client.makeStoreClient(), overwrites: overwrite, isDryRun: dryRun, recorder: recorder)
-        let report = ImportReport(isDryRun: dryRun)
-        defer { report.printTotals() }
-        if internalRecords.treatsAsOrdinaryKeys {
-            var input = try await UndoableImport(source, recorder, writer.store)
-            try await Importer.run(&input, writer, report)
-            source = input.source
-        } else {
-            var input = try await UndoableImport(
-                RedisImportGuard(source, reader, report, overwrites: overwrite), recorder, writer.store)
-            if !input.source.deferredDatabases.isEmpty { try await recorder?.giveUp(UndoRecorder.redis) }
-            try await Importer.run(&input, writer, report)
-            for database in input.source.deferredDatabases { try await database.write(reader, writer, report) }
-            source = input.source.source
-        }
-        guard allowEmpty || !source.isBlank else {
-            throw CommandFailure(
-                .error,
-                "\(sourceName) is empty; check that the export succeeded, or add --allow-empty if it had no keys")
-        }
-        try report.requireComplete(ifEmpty: "the input has no entries; check that the export succeeded")
+        var keyImport = KeyImport(try openInput(), into: context)
+        (keyImport.overwrites, keyImport.isDryRun, keyImport.allowsEmptyInput) = (overwrite, dryRun, allowEmpty)
+        keyImport.treatsRecordsAsKeys = internalRecords.treatsAsOrdinaryKeys
+        keyImport.leaseTTLMilliseconds = leaseTTL.map { UInt64($0.milliseconds) }
+        try await keyImport.run(recorder: recorder)
     }
 
     private func openInput() throws -> SnapshotInput {

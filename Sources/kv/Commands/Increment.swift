@@ -23,7 +23,7 @@ struct Increment: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let client: CommandClient = target.client(writesInternalRecords: internalRecords.treatsAsOrdinaryKeys)
+        let client: StoreClient = try target.store(writesInternalRecords: internalRecords.treatsAsOrdinaryKeys)
         let expiry = ttl.map { ",\"ttl\":\($0.seconds)" } ?? ""
         let response = try await client.request(
             .post, try target.pathForKey(key, route: .increment), headers: [("content-type", "application/json")],

@@ -53,14 +53,14 @@ struct Invite: AsyncParsableCommand {
         let cluster = source.path(overrides) == nil ? nil : try source.load(overrides)
         var target = target
         if target.urls == nil { target.url = cluster?.consoleURLs.joined(separator: ",") }
-        let client: CommandClient = target.controllerClient()
+        let client: StoreClient = try target.controllerClient()
         let joinPath: String = target.pathWithQuery("/join", [("name", name), ("replace", replace ? "true" : nil)])
         var invitation = InvitationFile(
             cluster: try await client.fetchDocument(joinPath, as: JoinDocument.self), host: address?.lowercased())
         let template = try NodeJoin.template(invitation.cluster)
         let path = file ?? "\(name).invite"
         try overwriting.checkCanOverwrite(path, holding: InvitationFile.self)
-        let output = try FileReplacement(path, suffix: FileReplacement.userPathSuffix)
+        let output = try FileReplacement(sharedPath: path)
         do {
             if template.isSecured {
                 invitation.credentials = try await issueCredentials(cluster, sharedHosts: template.hosts)

@@ -9,8 +9,6 @@ struct List: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "ls", abstract: "List keys in byte order.", aliases: ["list"])
 
-    static let keysPerPage = 1_000
-
     @OptionGroup var target: TargetOptions
     @OptionGroup var output: OutputOptions
     /// `--internal`, which also lists the internal records of Redis databases.
@@ -42,8 +40,7 @@ struct List: AsyncParsableCommand {
     }
 
     func run() async throws {
-        var reader: KeyReader = KeyReader(target, node: node)
-        reader.acceptsPartialPages = true
+        let context: TransferContext = try target.context(node: node)
         var remaining = limit ?? Int.max
         var cursor: String?
         var unavailablePartitions: Set<Int> = []
@@ -52,18 +49,19 @@ struct List: AsyncParsableCommand {
         var search: KeySearch? = match.flatMap(KeySearch.init)
         defer { search?.endProgress() }
         repeat {
-            let pageSize: Int = min(remaining, List.keysPerPage)
+            let pageSize: Int = min(remaining, TransferContext.keysPerPage)
             let (unfilteredPage, response): (KeysDocument, ServerResponse?)
-            if let found = try await search?.nextPage(reader, prefix, cursor: cursor, limit: pageSize, options) {
+            if let found = try await search?.nextPage(context, prefix, cursor: cursor, limit: pageSize, options) {
                 (unfilteredPage, response) = (found, nil)
                 if !found.keys.isEmpty || found.nextCursor == nil { search?.endProgress() }
             } else {
-                let listed = try await reader.list(prefix, cursor: cursor, limit: pageSize, options)
+                let listed = try await context.list(
+                    prefix, cursor: cursor, limit: pageSize, options, acceptsPartialPages: true)
                 (unfilteredPage, response) = (listed.page, listed.response)
             }
             let page: KeysDocument =
                 internalRecords.hidesInternalRecords(under: prefix)
-                ? try await InternalRecordFilter(reader: reader).apply(to: unfilteredPage) : unfilteredPage
+                ? try await InternalRecordFilter(context: context).apply(to: unfilteredPage) : unfilteredPage
             switch output.output ?? .raw {
             case .json:
                 if let response, page.keys.count == unfilteredPage.keys.count {

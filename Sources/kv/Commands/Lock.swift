@@ -17,7 +17,8 @@ struct Lock: AsyncParsableCommand {
 
               kv lock jobs/report -- ./report.sh
 
-            The command gets a fencing token in KV_FENCING_TOKEN and the lock's value in KV_LOCK_OWNER. If the lock \
+            The command gets a fencing token in KV_FENCING_TOKEN and the lock's value in KV_LOCK_OWNER. \
+            KV_FENCING_TOKEN_FIXED_WIDTH has the token as 60 digits, which compare correctly as text. If the lock \
             cannot be renewed, the command and its descendants receive SIGTERM and then SIGKILL before it expires. \
             Processes that the command leaves behind are also stopped.
 
@@ -68,10 +69,10 @@ struct Lock: AsyncParsableCommand {
     }
 
     private func acquire(for child: GuardedCommand) async throws -> HeldLock {
-        let client = target.client()
+        let client = try target.store()
         let wait = wait.map { Duration.milliseconds($0.milliseconds) }
         let acquisition = Task(executorPreference: Self.executor) { [name, ttlDuration, label] in
-            try await client.makeStoreClient().acquireLock(name, ttl: ttlDuration, wait: wait, label: label) {
+            try await client.discoveringNodes().acquireLock(name, ttl: ttlDuration, wait: wait, label: label) {
                 if Terminal.Stream.error.isTerminal { Output.note("waiting for the lock \(Terminal.printable(name))") }
             }
         }

@@ -13,7 +13,7 @@ struct Map: AsyncParsableCommand {
     @Argument(help: "The key. If omitted, all partitions are shown.") var key: String?
 
     func run() async throws {
-        let client = target.controllerClient()
+        let client = try target.controllerClient()
         let response = try await client.request(.get, target.pathWithQuery("/map", [("key", key)]))
         if output.output == .json { return response.printJSON() }
         if key != nil {

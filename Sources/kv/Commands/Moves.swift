@@ -14,7 +14,7 @@ struct Moves: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let client = target.controllerClient()
+        let client = try target.controllerClient()
         let response = try await client.request(.get, "/partitions")
         if output.output == .json { return response.printJSON() }
         let document = try client.decode(PartitionsDocument.self, from: response)

@@ -37,7 +37,7 @@ struct Policy: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let client: CommandClient = target.controllerClient()
+        let client: StoreClient = try target.controllerClient()
         let response: ServerResponse = try await client.request(.get, "/policy")
         guard requestsChange else { return try show(response, client) }
         let current: PolicyDocument = try client.decode(PolicyDocument.self, from: response)
@@ -101,7 +101,7 @@ struct Policy: AsyncParsableCommand {
         }
     }
 
-    private func show(_ response: ServerResponse, _ client: CommandClient) throws {
+    private func show(_ response: ServerResponse, _ client: StoreClient) throws {
         let policy: PolicyDocument = try client.decode(PolicyDocument.self, from: response)
         let quorum = Quorum(write: policy.writeQuorum, read: policy.readQuorum)
         if quorum.needsEveryReplica(of: max(1, min(policy.replicas, policy.nodes))) {

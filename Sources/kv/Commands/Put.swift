@@ -54,16 +54,16 @@ struct Put: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let reader: KeyReader = KeyReader(
-            target, node: node, writesInternalRecords: internalRecords.treatsAsOrdinaryKeys)
-        let client: CommandClient = reader.client
+        let context: TransferContext = try target.context(
+            node: node, writesInternalRecords: internalRecords.treatsAsOrdinaryKeys)
+        let client: StoreClient = context.store
         let headers = [("content-type", keepTTL ? "application/json" : "application/octet-stream")]
         let condition: UndoableWrite.Headers =
             ifAbsent ? [("if-none-match", "*")] : ifVersion.map { [("if-match", "\"\($0)\"")] } ?? []
         let path = try target.pathForKey(key, [("ttl", ttl.map { String($0.seconds) }), ("node", node)])
         let bytes = try value.map { try ValueSource($0).bytes() } ?? ValueSource.readOmittedValue()
         if !internalRecords.treatsAsOrdinaryKeys {
-            try await RedisWriteGuard(reader: reader).checkWrite(key, value: bytes, mayDiscardValue: !ifAbsent)
+            try await RedisWriteGuard(context: context).checkWrite(key, value: bytes, mayDiscardValue: !ifAbsent)
         }
         let body: [UInt8] =
             keepTTL
@@ -72,26 +72,27 @@ struct Put: AsyncParsableCommand {
         func send(_ condition: UndoableWrite.Headers) async throws -> ServerResponse {
             try await client.request(.put, path, headers: headers + condition, body: body)
         }
-        try await undo.run(["put", key], reader) { recorder in
+        try await undo.run(["put", key], context, target) { recorder in
             let write: UndoableWrite? = recorder.map { UndoableWrite(recorder: $0, key: key, condition: condition) }
-            let saved: ServerResponse? = try await write?.run(after: { describe(bytes, replacing: $0) }, send: send)
+            let saved: ServerResponse? = try await write?.run(
+                after: { describe(bytes, replacing: $0, now: context.now) }, send: send)
             let response: ServerResponse = if let saved { saved } else { try await send(condition) }
             try client.printWriteResult(response, output.output ?? .raw) { $0.version }
         }
     }
 
-    private func describe(_ value: [UInt8], replacing old: Entry?) -> UndoHead.Written {
+    private func describe(_ value: [UInt8], replacing old: Entry?, now: UInt64) -> UndoHead.Written {
         let expiresAt: UInt64? =
-            keepTTL ? old?.expiresAt : ttl.map { WallClock.milliseconds() + UInt64(clamping: $0.milliseconds) }
+            keepTTL ? old?.expiresAt : ttl.map { now + UInt64(clamping: $0.milliseconds) }
         return UndoHead.Written(value, expiresAt: expiresAt ?? 0, isExact: keepTTL)
     }
 }
 
-extension CommandClient {
+extension StoreClient {
     /// Prints the result of a write. `raw` returns the text to print in the raw output format.
     func printWriteResult(
         _ response: ServerResponse, _ format: OutputFormat, raw: (WriteResultDocument) -> String
-    ) throws(CommandFailure) {
+    ) throws {
         if format == .json { return response.printJSON() }
         let written = try decode(WriteResultDocument.self, from: response)
         if format == .raw { return Output.line(raw(written)) }

@@ -54,7 +54,7 @@ struct Recover: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     /// Requests the plan, checks it against the nodes, and applies it if `--yes` is set.
-    private func request(_ client: CommandClient, attempts: Int = 3) async throws(CommandFailure) -> ServerResponse {
+    private func request(_ client: StoreClient, attempts: Int = 3) async throws -> ServerResponse {
         func path(plan: String?) -> String {
             let parameters: [(String, String?)] =
                 [("accept_loss", acceptLoss ? "true" : nil), ("plan", plan)]
@@ -73,8 +73,10 @@ struct Recover: AsyncParsableCommand {
             // Only the plan that was checked may be applied, so this names it and does not fail over.
             return try await server.request(.post, path(plan: plan ?? document.plan))
         } catch {
-            // Released servers have no separate error code for a changed plan.
-            guard plan == nil, attempts > 1, error.message.contains("plan has another ID") else { throw error }
+            guard plan == nil, attempts > 1, error.httpStatus == 409 else { throw error }
+            // A changed plan has the same error code as other conflicts.
+            let current: RecoveryDocument = try await client.fetchDocument(path(plan: nil), as: RecoveryDocument.self)
+            guard current.plan != document.plan else { throw error }
             return try await request(client, attempts: attempts - 1)
         }
     }
@@ -83,9 +85,11 @@ struct Recover: AsyncParsableCommand {
         var target = target
         // The server waits for unresponsive nodes, so this request needs a longer timeout.
         if target.timeoutMilliseconds < 30_000 { target.requestedTimeout = DurationArgument(seconds: 30) }
-        let client = target.controllerClient()
+        let client = try target.controllerClient()
         let response: ServerResponse
-        do throws(CommandFailure) { response = try await request(client) } catch { throw target.addingURL(error) }
+        do { response = try await request(client) } catch let failure as CommandFailure {
+            throw target.addingURL(failure)
+        }
         if output.output == .json { return response.printJSON() }
         let document = try client.decode(RecoveryDocument.self, from: response)
         var table = Table("node", "state", "map", "keys")

@@ -80,7 +80,7 @@ struct Rejoin: AsyncParsableCommand {
         guard !urls.isEmpty else {
             throw ValidationError("--as-new needs --url, to check that \(name) is not a member")
         }
-        let client = CommandClient(urls.map { Endpoint(url: $0, timeout: .seconds(6)) }, to: .controller)
+        let client = try StoreClient(urls.map { Endpoint(url: $0, timeout: .seconds(6)) }, to: .controller)
         let node: NodeDocument
         do {
             node = try await client.fetchDocument("/nodes/\(name.percentEncoded)", as: NodeDocument.self)

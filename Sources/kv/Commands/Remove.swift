@@ -17,7 +17,7 @@ struct Remove: AsyncParsableCommand {
     @Argument(help: "The node's name.") var name: String
 
     func run() async throws {
-        let client = target.controllerClient()
+        let client = try target.controllerClient()
         let path = "/nodes/\(name.percentEncoded)"
         let nodeExists = try await client.currentEndpoint().send(.get, path).status != 404
         _ = try await client.request(.delete, path)

@@ -13,7 +13,7 @@ struct Replicas: AsyncParsableCommand {
     @Argument(help: "The key.") var key: String
 
     func run() async throws {
-        let client = target.client()
+        let client = try target.store()
         let response = try await client.request(.get, target.pathWithQuery("/replicas", [("key", key)]))
         if output.output == .json { return response.printJSON() }
         let document = try client.decode(ReplicasDocument.self, from: response)

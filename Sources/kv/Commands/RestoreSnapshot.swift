@@ -8,23 +8,24 @@ struct RestoreSnapshot: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "restore", abstract: "Restore a snapshot into a running cluster of any size or backend.",
         discussion: """
-            Existing keys keep their values unless --overwrite or --replace is set. If any differ from the snapshot, \
-            the command reports them and exits with status 4. --replace also deletes the keys that the snapshot does \
-            not have, and only prints its changes unless you add --yes. To resume an interrupted restore, run the same \
-            command again.
+            The restore ends in the snapshot's state, or changes nothing. If the cluster has keys that differ from \
+            the snapshot's or that it lacks, the command prints them and exits with status 4. Then choose --replace, \
+            --overwrite or --keep. To resume an interrupted restore, run the same command again.
 
             Writes are conditional, and are retried if their outcome is unknown. If another client changes a key \
             during the restore, the command reports it and exits with status 4. Only a corrupt key is overwritten \
-            unconditionally; if that outcome is unknown, the command exits with status 6. Keys that the cluster \
-            rejects are listed, the others are restored, and the status is 1.
+            unconditionally; if that outcome is unknown, the command exits with status 6.
 
-            Restored keys keep their expiry times and get new versions, higher than those of the original cluster. \
-            The whole snapshot is verified before the first write, unless it is read from a pipe without --replace. \
+            The whole snapshot is verified before the first write. Restored keys keep their expiry times and get \
+            new versions, higher than those of the original cluster, which needs write permission for all keys. \
             Transactions are complete only when the restore has finished. Until then, the Redis databases being \
             restored return LOADING.
             """)
 
     @OptionGroup var target: TargetOptions
+
+    @Flag(help: "Add the missing keys, and keep existing ones. Exits with status 4 if any differ from the snapshot.")
+    var keep = false
 
     @Flag(help: "Overwrite existing keys, possibly including concurrent writes by other clients.")
     var overwrite = false
@@ -40,7 +41,7 @@ struct RestoreSnapshot: AsyncParsableCommand {
 
     @Flag(
         inversion: .prefixedNo,
-        help: "Add the snapshot's tokens and revocations. By default, only if the cluster shares a token with it.")
+        help: "Add the snapshot's tokens and revocations. By default, tokens only if the cluster has one of them.")
     var tokens: Bool?
 
     @Option(help: "Restore only keys with this prefix. Defaults to the prefix that the snapshot was saved with.")
@@ -55,7 +56,8 @@ struct RestoreSnapshot: AsyncParsableCommand {
 
     @Option(
         help: ArgumentHelp(
-            "Restore only keys in these partitions, such as the ones that `kv recover` has lost.", valueName: "0-3,7"))
+            "Restore only keys in these partitions, such as those that `kv recover` has lost. Implies --keep.",
+            valueName: "0-3,7"))
     var partitions: String?
 
     @Flag(help: "Restore lost --partitions even from a snapshot of another cluster, or from after their loss.")
@@ -83,65 +85,29 @@ struct RestoreSnapshot: AsyncParsableCommand {
         guard key == nil || prefix == nil && partitions == nil else {
             throw ValidationError("--key cannot be combined with --prefix or --partitions")
         }
+        guard !keep || !overwrite && !replace else {
+            throw ValidationError("--keep cannot be combined with --overwrite or --replace")
+        }
         guard replace || !yes else { throw ValidationError("--yes applies only to --replace") }
     }
 
     func run() async throws {
-        let input = try SnapshotInput(file)
-        let temporaryDirectory: String = tempDir ?? TargetOptions.environmentVariable("TMPDIR") ?? "/tmp"
-        let cluster = try await RestoreTarget(target, temporaryDirectory: temporaryDirectory)
-        let source = try RestoreSource(input, temporaryDirectory: temporaryDirectory)
-        let selection = try partitions.map {
-            try PartitionSelection($0, partitionCount: cluster.backupSupport.partitions)
-        }
-        // Without `--tokens`, a restore that is limited by `--prefix` or `--partitions` acts like `--no-tokens`,
-        // because restoring some keys should not change who has access.
-        let tokenPlan = try await SnapshotTokens(target).plan(
-            source.head.tokens, tokensFlag: tokens ?? (key ?? prefix ?? partitions).map { _ in false })
-        let survey = SnapshotSurvey(
-            keyPrefix: try effectivePrefix(of: source.head), isOneKey: key != nil, partitions: selection)
-        try await checkLosses(source.head, cluster, survey)
-        let restore = Restore(
-            source, into: cluster, mode: replace ? .replace : overwrite ? .overwrite : .keep, survey, tokens: tokenPlan)
-        guard dryRun || replace && !yes else {
-            return try await restore.run(aboveCounter: above.flatMap { KVProtocols.Version($0) }?.ballot.counter)
-        }
-        let failure: CommandFailure? = try await restore.preview()
+        var restore = SnapshotRestore(try SnapshotInput(file), into: try target.context())
+        restore.mode = replace ? .replace : overwrite ? .overwrite : keep ? .keep : .strict
+        (restore.prefix, restore.key, restore.partitions) = (prefix, key, partitions)
+        (restore.restoresTokens, restore.acceptsLostPartitions) = (tokens, force)
+        restore.aboveCounter = above.flatMap { KVProtocols.Version($0) }?.ballot.counter
+        if let tempDir { restore.temporaryDirectory = tempDir }
+        restore.isDryRun = dryRun || replace && !yes
+        let planned: Restore = try await restore.prepare()
+        guard restore.isDryRun || planned.rejection != nil else { return _ = try await planned.run() }
+        let plan: RestorePlan = planned.plan
+        Output.line(plan.title)
+        plan.changes.print()
+        if let changes = plan.tokenChanges { Output.line("tokens: \(changes)") }
         if dryRun { Output.note("dry run: nothing was changed") }
-        if let failure { throw failure }
+        if let failure = planned.expectedFailure { throw failure }
         // A script must not mistake the plan for a completed restore.
         guard dryRun else { throw CommandFailure(.error, "nothing was changed; to apply these changes, add --yes") }
-    }
-
-    /// Keeps a snapshot that lacks lost partitions from passing for their backup.
-    private func checkLosses(_ head: SnapshotHead, _ cluster: RestoreTarget, _ survey: SnapshotSurvey) async throws {
-        if let lost = head.lostPartitions {
-            Output.note("warning: the snapshot's cluster had lost the keys of its partitions \(Wording.ranges(lost))")
-        }
-        guard survey.keyPrefix.isEmpty, let gap = await PartitionLoss.fetch(through: cluster.client)?.gap(in: head)
-        else { return }
-        let selected: Set<Int> = survey.partitions?.selectedPartitions ?? Set(0..<cluster.backupSupport.partitions)
-        guard !selected.isDisjoint(with: gap.partitions) else { return }
-        guard partitions == nil || force else {
-            throw CommandFailure(
-                .error,
-                "nothing was changed: \(gap.message). Use one of this cluster from before the loss, or add --force")
-        }
-        Output.note("warning: \(gap.message)")
-        if !force { survey.auditedPartitions = selected.subtracting(gap.partitions) }
-    }
-
-    private func effectivePrefix(of head: SnapshotHead) throws(CommandFailure) -> [UInt8] {
-        guard !replace || head.undo == nil else {
-            throw CommandFailure(.error, "cannot use --replace with an undo file; use `kv undo` or --overwrite")
-        }
-        guard !replace || head.source == .cluster else {
-            throw CommandFailure(
-                .error,
-                "cannot use --replace with a snapshot of one node, because it would delete the keys of other nodes; "
-                    + "use --overwrite, or restore into a new cluster")
-        }
-        if let key { return Array(key.utf8) }
-        return try head.effectivePrefix(prefix)
     }
 }

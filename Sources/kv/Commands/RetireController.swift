@@ -22,7 +22,7 @@ struct RetireController: AsyncParsableCommand {
             throw ValidationError(
                 "--config, --listen and --data-dir do not apply; select the cluster with --url or KV_URL")
         }
-        let client = target.controllerClient()
+        let client = try target.controllerClient()
         _ = try await client.request(.post, "/controller/retire")
         let controllerNode: String = try await Retry(for: .seconds(60)).run(
             timeoutMessage: {

@@ -17,7 +17,7 @@ struct RotateToken: AsyncParsableCommand {
     var overlap = false
 
     func run() async throws {
-        let store = ClusterTokens(target)
+        let store = try ClusterTokens(target)
         let tokens: [TokensDocument.Token] = try await store.tokens(named: name)
         guard let old = tokens.first, let rights = Grant.Rights(rawValue: old.rights) else {
             throw CommandFailure(.error, "there is no token '\(name)'; run `kv security list` to see the names")

@@ -72,12 +72,12 @@ struct RunSession: AsyncParsableCommand {
     }
 
     private func openSession() async throws -> StoreSession {
-        let reader = KeyReader(target, writesInternalRecords: internalRecords.treatsAsOrdinaryKeys)
+        let context = try target.context(writesInternalRecords: internalRecords.treatsAsOrdinaryKeys)
         let pairs = try pairs()
         for (key, value) in pairs where !internalRecords.treatsAsOrdinaryKeys {
-            try await RedisWriteGuard(reader: reader).checkWrite(key, value: value)
+            try await RedisWriteGuard(context: context).checkWrite(key, value: value)
         }
-        let session = try StoreSession(try await reader.client.makeStoreClient(), ttl: ttlDuration)
+        let session = try StoreSession(try await context.store.discoveringNodes(), ttl: ttlDuration)
         do { try await session.put(pairs: pairs) } catch {
             await close(session)
             throw error

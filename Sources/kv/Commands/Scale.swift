@@ -37,7 +37,7 @@ struct Scale: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let set: NodeSet = NodeSet(name: name, count: count, client: target.controllerClient())
+        let set: NodeSet = try NodeSet(name: name, count: count, client: target.controllerClient())
         try await Retry(for: .milliseconds(wait.milliseconds)).runReportingWaits { try await set.reconcile() }
         Output.note("the cluster is ready for \(counted(count, "node"))")
     }

@@ -23,7 +23,7 @@ extension Security {
             let encoder = JSONEncoder()
             encoder.outputFormatting = [.prettyPrinted, .sortedKeys, .withoutEscapingSlashes]
             let bytes: [UInt8] = try Array(encoder.encode(ledger)) + [UInt8(ascii: "\n")]
-            try FileReplacement.write(bytes, to: file, suffix: FileReplacement.userPathSuffix)
+            try FileReplacement(sharedPath: file).commit(bytes)
             Output.note(
                 "saved \(counted(ledger.tokens.count, "token")) and \(counted(ledger.revoked.count, "revocation")) to \(file)"
             )

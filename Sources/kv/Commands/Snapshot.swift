@@ -30,11 +30,21 @@ struct InspectSnapshot: AsyncParsableCommand {
     @Argument(help: "The snapshot file, or - for standard input.", completion: .file()) var file: String
 
     func run() async throws {
-        let input = try SnapshotInput(file)
-        var reader = try SnapshotReader(read: input.read)
+        defer { TransferPrinter.shared.show(.progressEnded) }
+        // Keys on the terminal would overwrite the progress bar.
+        var reader = try SnapshotInput(file).reader(report: { [keys] in
+            if !keys || !Output.isTerminal { TransferPrinter.shared.show($0) }
+        })
+        guard !keys else { return try printKeys(&reader) }
+        let gaps = try SnapshotGaps(verifying: &reader)
+        TransferPrinter.shared.show(.progressEnded)
+        if let end = reader.end { try printSummary(reader.head, end) }
+        if let failure = gaps.failure { throw failure }
+    }
+
+    private func printKeys(_ reader: inout SnapshotReader) throws {
         var lines: [UInt8] = []
         while let records = try reader.next() {
-            guard keys else { continue }
             for entry in records {
                 let deletedColumn = entry.record.isTombstone ? [Array("deleted".utf8)] : []
                 lines += Output.row([entry.key.bytes, Array("\(entry.record.version)".utf8)] + deletedColumn)
@@ -42,8 +52,9 @@ struct InspectSnapshot: AsyncParsableCommand {
             Terminal.write(lines)
             lines.removeAll(keepingCapacity: true)
         }
-        guard !keys, let end = reader.end else { return }
-        let head = reader.head
+    }
+
+    private func printSummary(_ head: SnapshotHead, _ end: SnapshotEnd) throws {
         let contentDigest = String(end.content, radix: 16)
         if output.output == .json {
             let encoder = JSONEncoder()
@@ -51,7 +62,8 @@ struct InspectSnapshot: AsyncParsableCommand {
             let document = InspectSnapshot.SummaryDocument(
                 source: head.source.rawValue, name: head.name, createdAt: head.createdAt, prefix: head.prefix,
                 records: end.records, tombstones: end.tombstones, bytes: end.bytes, content: contentDigest,
-                isPointInTime: head.isPointInTime == true, tokens: head.tokens?.tokens.count,
+                isPointInTime: head.isPointInTime == true, isOneMoment: head.isOneMoment,
+                tokens: head.tokens?.tokens.count,
                 revocations: head.tokens?.revoked.count, lostPartitions: head.lostPartitions)
             return Terminal.write(Output.json(Array(try encoder.encode(document))))
         }
@@ -63,7 +75,7 @@ struct InspectSnapshot: AsyncParsableCommand {
         table.add("tombstones", String(end.tombstones))
         table.add("bytes of keys and values", String(end.bytes))
         table.add("content", contentDigest)
-        table.add("point-in-time", head.isPointInTime == true ? "per partition" : "no")
+        table.add("point-in-time", head.isOneMoment ? "yes" : head.isPointInTime == true ? "per partition" : "no")
         if let lost = head.lostPartitions { table.add("lost partitions", Wording.ranges(lost)) }
         if let ledger = head.tokens {
             table.add("tokens", "\(ledger.tokens.count) valid, \(ledger.revoked.count) revoked")
@@ -82,6 +94,7 @@ struct InspectSnapshot: AsyncParsableCommand {
         /// A hexadecimal digest, which is the same for snapshots with the same keys and values.
         var content: String
         var isPointInTime: Bool
+        var isOneMoment: Bool
         var tokens: Int?
         var revocations: Int?
         var lostPartitions: [Int]?
@@ -91,21 +104,7 @@ struct InspectSnapshot: AsyncParsableCommand {
             case lostPartitions = "lost_partitions"
             case createdAt = "created_at"
             case isPointInTime = "point_in_time"
+            case isOneMoment = "one_moment"
         }
-    }
-}
-
-extension SnapshotHead {
-    var createdText: String { Date(timeIntervalSince1970: Double(createdAt) / 1_000).ISO8601Format() }
-
-    /// Returns the longer of `requested` and the prefix that the snapshot was saved with. The snapshot has no
-    /// information about keys outside its prefix.
-    func effectivePrefix(_ requested: String?) throws(CommandFailure) -> [UInt8] {
-        let (saved, requested): ([UInt8], [UInt8]) = (Array(prefix.utf8), Array((requested ?? "").utf8))
-        if saved.starts(with: requested) { return saved }
-        if requested.starts(with: saved) { return requested }
-        throw CommandFailure(
-            .error,
-            "the snapshot has only keys with the prefix \(ImportReport.quoted(saved)); change or omit --prefix")
     }
 }

@@ -3,6 +3,7 @@ import KVClient
 import KVController
 import KVDocuments
 import KVEssentials
+import KVProtocols
 import KVServer
 
 /// `kv status`
@@ -33,23 +34,23 @@ struct Status: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let client = target.controllerClient()
+        let client = try target.controllerClient()
         guard let wait else { return try await show(fetchHealth(client), client) }
         let response = try await Retry(for: .milliseconds(wait.milliseconds)).run(
             timeoutMessage: { "\($0) (waited \(wait))" },
             {
                 let response = try await client.request(.get, "/health")
                 let health = try client.decode(HealthDocument.self, from: response)
-                if let reasonNotToStopNode = health.reasonNotToStopNode {
+                if let reasonToWait = health.shortfall ?? health.stopObstacle {
                     if health.reasonCodes.contains(.noController) { client.reselect() }
-                    throw CommandFailure(.error, reasonNotToStopNode, isTransient: true)
+                    throw CommandFailure(.error, reasonToWait, isTransient: true)
                 }
                 return response
             })
         try await show(response, client)
     }
 
-    private func fetchHealth(_ client: CommandClient) async throws(CommandFailure) -> ServerResponse {
+    private func fetchHealth(_ client: StoreClient) async throws(CommandFailure) -> ServerResponse {
         do { return try await client.request(.get, "/health") } catch {
             guard error.isTransient else { throw error }
             var lines: [String] = [error.message] + (await NodeSelfReports.lines(for: target))
@@ -64,7 +65,7 @@ struct Status: AsyncParsableCommand {
         }
     }
 
-    private func show(_ response: ServerResponse, _ client: CommandClient) async throws {
+    private func show(_ response: ServerResponse, _ client: StoreClient) async throws {
         if output.output == .json, !probe { return response.printJSON() }
         let health = try client.decode(HealthDocument.self, from: response)
         let nodes: NodesDocument
@@ -86,7 +87,7 @@ struct Status: AsyncParsableCommand {
         }
     }
 
-    private func runProbe(_ client: CommandClient) async throws -> ProbeReport {
+    private func runProbe(_ client: StoreClient) async throws -> ProbeReport {
         let map: MapDocument = try await client.fetchDocument("/map", as: MapDocument.self)
         return try await ClusterProbe(map: map, target: target, server: try await client.currentEndpoint()).run()
     }
@@ -128,7 +129,7 @@ struct Nodes: AsyncParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() async throws {
-        let client = target.controllerClient()
+        let client = try target.controllerClient()
         let response = try await client.request(.get, "/nodes")
         if output.output == .json { return response.printJSON() }
         try client.decode(NodesDocument.self, from: response).table.print()
@@ -136,8 +137,8 @@ struct Nodes: AsyncParsableCommand {
 }
 
 extension HealthDocument {
-    /// Why it is not yet safe to stop another node; `nil` if it is safe.
-    fileprivate var reasonNotToStopNode: String? {
+    /// What the cluster lacks to be fully healthy and at rest; `nil` if nothing.
+    fileprivate var shortfall: String? {
         if verdict != "ok" { return "the cluster is \(verdict): \(Output.joinSentences(reasons))" }
         if nodes.down > 0 { return "\(nodes.down) of \(nodes.total) nodes are not up" }
         if partitions.ok < partitions.total {

@@ -41,11 +41,11 @@ struct TimeToLive: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let reader: KeyReader = KeyReader(
-            target, node: node, writesInternalRecords: internalRecords.treatsAsOrdinaryKeys)
-        let client: CommandClient = reader.client
+        let context: TransferContext = try target.context(
+            node: node, writesInternalRecords: internalRecords.treatsAsOrdinaryKeys)
+        let client: StoreClient = context.store
         if !internalRecords.treatsAsOrdinaryKeys, duration != nil || remove {
-            try await RedisWriteGuard(reader: reader).checkWrite(key, mayDiscardValue: !remove)
+            try await RedisWriteGuard(context: context).checkWrite(key, mayDiscardValue: !remove)
         }
         let path: String = try target.pathForKey(key, [("node", node)], route: .ttl)
         var headers = ifVersion.map { [("if-match", "\"\($0)\"")] } ?? []

@@ -30,7 +30,7 @@ struct Top: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let client: CommandClient = node == nil ? target.controllerClient() : target.client(node: node)
+        let client: StoreClient = try node == nil ? target.controllerClient() : target.store(node: node)
         let response: ServerResponse
         do {
             response = try await client.request(

@@ -79,13 +79,13 @@ struct Transact: AsyncParsableCommand {
     }
 
     func run() async throws {
-        let reader: KeyReader = KeyReader(target, writesInternalRecords: internalRecords.treatsAsOrdinaryKeys)
-        let client: CommandClient = reader.client
+        let context: TransferContext = try target.context(writesInternalRecords: internalRecords.treatsAsOrdinaryKeys)
+        let client: StoreClient = context.store
         let body =
             if let file { try Transact.text(ofFile: file) } else {
                 Array(try JSONEncoder().encode(try document(adding: try filePuts())))
             }
-        if !internalRecords.treatsAsOrdinaryKeys { try await checkWrites(in: body, RedisWriteGuard(reader: reader)) }
+        if !internalRecords.treatsAsOrdinaryKeys { try await checkWrites(in: body, RedisWriteGuard(context: context)) }
         let response = try await client.request(
             .post, target.pathWithQuery("/txn", [("timeout", String(target.timeoutMilliseconds))]),
             headers: [("content-type", "application/json")], body: body)

@@ -23,7 +23,7 @@ struct Upgrade: AsyncParsableCommand {
         @OptionGroup var output: OutputOptions
 
         func run() async throws {
-            let client = target.controllerClient()
+            let client = try target.controllerClient()
             let response = try await client.request(.get, "/upgrade")
             if output.output == .json { return response.printJSON() }
             let upgrade = try client.decode(UpgradeDocument.self, from: response)
@@ -71,7 +71,7 @@ struct Upgrade: AsyncParsableCommand {
         private static let timeoutSeconds = 60
 
         func run() async throws {
-            let client = target.controllerClient()
+            let client = try target.controllerClient()
             let nodePath = "/nodes/\(name.percentEncoded)"
             _ = try await client.request(.post, nodePath + "/hand-over")
             try await waitUntilNotLeading(nodePath, client)
@@ -79,7 +79,7 @@ struct Upgrade: AsyncParsableCommand {
             Output.note("\(name) is no longer a leader; restart it with the new binary")
         }
 
-        private func waitUntilNotLeading(_ nodePath: String, _ client: CommandClient) async throws {
+        private func waitUntilNotLeading(_ nodePath: String, _ client: StoreClient) async throws {
             for _ in 0..<Self.timeoutSeconds * 4 {
                 if try await client.fetchDocument(nodePath, as: NodeDocument.self).leading == 0 { return }
                 try await Task.sleep(for: .milliseconds(250))
@@ -91,7 +91,7 @@ struct Upgrade: AsyncParsableCommand {
         /// Makes every other node discover the new leaders, by listing keys through it. A node without a replica of a
         /// partition caches the partition's last leader. If that leader is shutting down, requests forwarded to it get
         /// no response.
-        private func refreshLeaderHints(_ client: CommandClient) async throws {
+        private func refreshLeaderHints(_ client: StoreClient) async throws {
             let nodes = try await client.fetchDocument("/nodes", as: NodesDocument.self).nodes
             for other in nodes where other.name != name && other.state == "up" {
                 do throws(CommandFailure) {
@@ -111,7 +111,7 @@ struct Upgrade: AsyncParsableCommand {
         @OptionGroup var target: TargetOptions
 
         func run() async throws {
-            let client = target.controllerClient()
+            let client = try target.controllerClient()
             let response = try await client.request(.post, "/upgrade/finish")
             let level = try client.decode(UpgradeDocument.self, from: response).level
             Output.note("the upgrade is finished: the cluster level is \(level)")

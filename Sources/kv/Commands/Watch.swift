@@ -90,31 +90,29 @@ struct Watch: AsyncParsableCommand {
             var printer = EventPrinter(
                 remainingChangeCount: count ?? .max, format: output.output ?? .raw,
                 hidesInternalRecords: hidesInternalRecords, command: command,
-                initialKeys: initial ? InitialKeys(KeyReader(target, node: node), prefix: prefix, key: key) : nil)
+                initialKeys: initial ? try InitialKeys(target.context(node: node), prefix: prefix, key: key) : nil)
             return try await stream(to: &printer)
         }
         let writer = try ViewWriter(
             path: file, command: command, maximumCount: count ?? .max, hidesInternalRecords: hidesInternalRecords)
-        try await writer.follow(prefix: prefix ?? "", key: key, in: try await target.client().makeStoreClient())
+        try await writer.follow(prefix: prefix ?? "", key: key, in: try await target.store().discoveringNodes())
     }
 
     private func stream(to printer: inout EventPrinter) async throws {
         let seconds = try heartbeat?.wholeSeconds(for: "--heartbeat")
         let path = target.pathWithQuery(
             "/watch", [("prefix", prefix), ("key", key), ("node", node), ("heartbeat", seconds.map { String($0) })])
-        let client = target.client(node: node)
+        let client = try target.store(node: node)
         // The first connection is not retried, because the address may be wrong.
         let first = HTTPWatchSource(events: try await client.events(path, after: nil, heartbeatSeconds: seconds))
         let notice = InterruptionNotice()
         let watch = KVClient.Watch(timeout: target.clientTimeout, onInterruption: { notice.begin($0) }) {
             position, _ throws(StoreError) in
-            do throws(CommandFailure) {
+            do throws(StoreError) {
                 return HTTPWatchSource(
                     events: try await client.events(path, after: position, heartbeatSeconds: seconds))
             } catch {
-                throw StoreError(
-                    error.isTransient ? .unavailable : .invalid,
-                    error.message.split(separator: "\n").joined(), code: error.problemCode ?? "")
+                throw StoreError(error.isTransient ? .unavailable : .invalid, error.message, code: error.code)
             }
         }
         var items = KVClient.Watch.AsyncIterator(watch: watch, source: first)

@@ -61,7 +61,9 @@ final class CompareCluster: Sendable {
 
     var endpoints: [LoadEndpoint] { nodes.map { LoadEndpoint(host: "127.0.0.1", port: $0.client.number) } }
 
-    func makeClient() throws -> StoreClient { try endpoint(nodes[0].client).makeStoreClient(fallbacks: []) }
+    func makeClient() async throws -> StoreClient {
+        try await StoreClient([endpoint(nodes[0].client)]).discoveringNodes()
+    }
 
     private var probes: [NodeProbe] { nodes.map { NodeProbe(endpoint: endpoint($0.client)) } }
 

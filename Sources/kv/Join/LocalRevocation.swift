@@ -1,4 +1,5 @@
 import FoundationEssentials
+import KVClient
 import KVConfiguration
 import KVDocuments
 import KVHTTP
@@ -41,7 +42,7 @@ struct LocalRevocation {
         let endpoints: [Endpoint] = cluster.controlAddresses.map {
             Endpoint(url: "https://\($0)", timeout: .seconds(3), transport: .success(transport))
         }
-        return try await CommandClient(endpoints, to: .controller).fetchDocument("/health", as: HealthDocument.self)
+        return try await StoreClient(endpoints, to: .controller).fetchDocument("/health", as: HealthDocument.self)
     }
 }
 

@@ -33,7 +33,7 @@ struct NodeJoin {
         guard let urls else { return try await acceptInvitation(InvitationFile.read(source)) }
         guard !source.contains("https://") else { throw Self.invitationRequiredError }
         guard let name = overrides.node else { throw CommandFailure(.error, "--join URL requires --name") }
-        let (client, requestPath) = (Self.client(urls), "/join?name=\(name.percentEncoded)")
+        let (client, requestPath) = (try Self.client(urls), "/join?name=\(name.percentEncoded)")
         var invitation = InvitationFile(cluster: try await Self.fetchJoinDocument(client, requestPath))
         let (configuration, cluster) = try await inheritingSettings(invitation).makeConfiguration(invitation)
         try directory.create()
@@ -256,27 +256,27 @@ struct NodeJoin {
     }
 
     private static func client(
-        _ urls: [String], _ access: Access = Access(), to destination: EndpointProbe.Destination = .controller,
+        _ urls: [String], _ access: Access = Access(), to destination: SeedPolicy.Destination = .controller,
         timeout: Duration = .seconds(8)
-    ) -> CommandClient {
+    ) throws -> StoreClient {
         let transport = Transport(access)
-        return CommandClient(
+        return try StoreClient(
             urls.map { Endpoint(url: $0, timeout: timeout, transport: .success(transport)) }, to: destination)
     }
 
     /// A client that authenticates with the invitation's certificate.
-    private static func client(for invitation: InvitationFile) throws -> CommandClient {
+    private static func client(for invitation: InvitationFile) throws -> StoreClient {
         guard let first = try template(invitation.cluster).controllerAddress else {
             throw CommandFailure(.error, "the invitation names no controller; create a new one with `kv invite`")
         }
         let addresses = [first.description] + invitation.cluster.controllers.dropFirst()
-        guard let credentials = invitation.credentials else { return client(addresses.map { "http://\($0)" }) }
+        guard let credentials = invitation.credentials else { return try client(addresses.map { "http://\($0)" }) }
         let tls = try ClusterCertificates.client(
             ca: credentials.ca, certificate: credentials.certificate, key: credentials.key)
-        return client(addresses.map { "https://\($0)" }, Access(tlsSettings: tls, token: nil))
+        return try client(addresses.map { "https://\($0)" }, Access(tlsSettings: tls, token: nil))
     }
 
-    private static func fetchJoinDocument(_ client: CommandClient, _ requestPath: String) async throws -> JoinDocument {
+    private static func fetchJoinDocument(_ client: StoreClient, _ requestPath: String) async throws -> JoinDocument {
         do {
             return try await Retry(for: retryTimeout).run(
                 timeoutMessage: { $0 }, { try await client.fetchDocument(requestPath, as: JoinDocument.self) })
@@ -296,10 +296,10 @@ struct NodeJoin {
 
     private static func clusterID(at urls: [String]) async -> String? {
         do {
-            let client = client(urls, to: .anyServer, timeout: .seconds(1))
+            let client = try client(urls, to: .anyServer, timeout: .seconds(1))
             return try await client.fetchDocument("/health", as: ClusterIDDocument.self).clusterID
         } catch {
-            Output.note("starting with the saved configuration: \(error.message)")
+            Output.note("starting with the saved configuration: \(CommandFailure(converting: error).message)")
             return nil
         }
     }

@@ -5,6 +5,8 @@ import KVConfiguration
 import KVDocuments
 import KVProtocols
 import KVSecurity
+import KVSystem
+import SystemPackage
 
 /// The tokens that `kv security` manages, either through the admin API or in a local file.
 protocol TokenStore {
@@ -27,7 +29,7 @@ struct TokenOptions: ParsableArguments {
 
     func store() throws -> any TokenStore {
         let hasConfigurationFile = place.source.path(place.source.overrides()) != nil
-        if target.url != nil || !hasConfigurationFile && target.urls != nil { return ClusterTokens(target) }
+        if target.url != nil || !hasConfigurationFile && target.urls != nil { return try ClusterTokens(target) }
         let (cluster, directory) = try place.load()
         return LocalTokens(
             path: directory.tokens, dataDirectories: cluster.processDirectories.map(\.path),
@@ -43,23 +45,23 @@ extension TargetOptions {
 /// Manages tokens through the admin API.
 struct ClusterTokens: TokenStore {
     private let target: TargetOptions
-    private var client: CommandClient
+    private var context: TransferContext
+    private var cluster: ControllerTokens { ControllerTokens(context) }
 
-    init(_ target: TargetOptions) {
+    init(_ target: TargetOptions) throws {
         self.target = target
-        client = target.controllerClient()
+        context = try target.context()
+        context.store = try target.controllerClient()
     }
 
-    func list() async throws -> [TokensDocument.Token] {
-        try await client.fetchDocument("/tokens", as: TokensDocument.self).tokens
-    }
+    func list() async throws -> [TokensDocument.Token] { try await cluster.list() }
 
     func tokens(named name: String) async throws -> [TokensDocument.Token] {
-        try await waitUntilTokensAreCollected().filter { $0.name == name }
+        try await cluster.waitUntilTokensAreCollected().filter { $0.name == name }
     }
 
     func add(_ name: String, rights: Grant.Rights, prefix: String?, revoking old: [TokensDocument.Token]) async throws {
-        let all: [TokensDocument.Token] = try await waitUntilTokensAreCollected()
+        let all: [TokensDocument.Token] = try await cluster.waitUntilTokensAreCollected()
         guard rights == .admin || all.contains(where: { $0.rights == "admin" && !old.contains($0) }) else {
             throw CommandFailure(.error, "this would leave no admin token; add another admin token first")
         }
@@ -71,9 +73,9 @@ struct ClusterTokens: TokenStore {
             }
             throw failure
         }
-        try await waitUntilApplied(change, isRevocation: false)
+        try await cluster.waitUntilApplied(change, isRevocation: false)
         var revoker: ClusterTokens = self
-        if rights == .admin, old.contains(where: \.isInUse) { revoker.authenticate(with: token) }
+        if rights == .admin, old.contains(where: \.isInUse) { try revoker.authenticate(with: token) }
         var lastChange: TokensDocument?
         // A revoked token can send no further request, so the caller's own is the last.
         for each in old.filter({ !$0.isInUse }) + old.filter(\.isInUse) {
@@ -82,7 +84,7 @@ struct ClusterTokens: TokenStore {
                 throw error
             }
         }
-        if let lastChange { try await revoker.waitUntilApplied(lastChange, isRevocation: true) }
+        if let lastChange { try await revoker.cluster.waitUntilApplied(lastChange, isRevocation: true) }
     }
 
     /// Creates a token without revoking any other.
@@ -93,7 +95,7 @@ struct ClusterTokens: TokenStore {
         if isNameInUse {
             let token = AccessToken(name: name)
             let entry = TokenFile.Entry(token, name: name, rights: rights, prefix: prefix)
-            return (token.text, try await merge(TokenFile([entry]).ledger))
+            return (token.text, try await cluster.merge(TokenFile([entry]).ledger))
         }
         let change = try await send(.post, name, [("rights", rights.rawValue), ("prefix", prefix)])
         guard let token = change.token else {
@@ -102,80 +104,26 @@ struct ClusterTokens: TokenStore {
         return (token, change)
     }
 
-    private mutating func authenticate(with token: String) {
+    private mutating func authenticate(with token: String) throws {
         let transport = ClientSecurity.transport(token: token)
-        client = CommandClient(
+        context.store = try StoreClient(
             target.endpoints.map { Endpoint(url: $0.url, timeout: $0.timeout, transport: transport) }, to: .controller)
     }
 
     func revoke(_ name: String, id: String?) async throws {
-        try await waitUntilTokensAreCollected()
-        try await waitUntilApplied(send(.delete, name, [("id", id)]), isRevocation: true)
+        try await cluster.waitUntilTokensAreCollected()
+        try await cluster.waitUntilApplied(send(.delete, name, [("id", id)]), isRevocation: true)
     }
 
-    func fetchBackup() async throws -> TokenLedger {
-        try await waitUntilTokensAreCollected()
-        return try await client.fetchDocument("/tokens/backup", as: TokenLedger.self)
-    }
+    func fetchBackup() async throws -> TokenLedger { try await cluster.fetchBackup() }
 
-    func restore(_ backup: TokenLedger) async throws -> Int {
-        let validIDs = Set(try await waitUntilTokensAreCollected().compactMap(\.id))
-        let change: TokensDocument = try await merge(backup)
-        try await waitUntilApplied(change, isRevocation: !validIDs.isDisjoint(with: backup.revoked))
-        return change.tokens.count
-    }
-
-    private func merge(_ ledger: TokenLedger) async throws -> TokensDocument {
-        let response = try await client.request(
-            .post, "/tokens/restore", headers: [("content-type", "application/json")],
-            body: Array(JSONEncoder().encode(ledger)))
-        return try client.decode(TokensDocument.self, from: response)
-    }
+    func restore(_ backup: TokenLedger) async throws -> Int { try await cluster.restore(backup) }
 
     private func send(_ method: Transport.Method, _ name: String, _ parameters: [(String, String?)]) async throws
         -> TokensDocument
     {
-        let response = try await client.request(method, target.pathWithQuery("/tokens", [("name", name)] + parameters))
-        return try client.decode(TokensDocument.self, from: response)
-    }
-
-    /// Waits until the controller can list the tokens. In a new cluster, the controller first has to collect them from
-    /// a few heartbeats.
-    @discardableResult
-    private func waitUntilTokensAreCollected() async throws -> [TokensDocument.Token] {
-        try await Retry(for: .milliseconds(target.timeoutMilliseconds)).run(
-            timeoutMessage: { $0 }, { try await list() })
-    }
-
-    /// Waits, up to the timeout, for all processes to apply the change, so that a script can rely on it.
-    /// - Throws: `CommandFailure` if a revocation is not confirmed by then.
-    private func waitUntilApplied(_ response: TokensDocument, isRevocation: Bool) async throws {
-        var document = response
-        let deadline =
-            ContinuousClock.now + (isRevocation ? target.revocationTimeout : .milliseconds(target.timeoutMilliseconds))
-        while !document.lagging.isEmpty, ContinuousClock.now < deadline {
-            try await Task.sleep(for: .milliseconds(100))
-            do {
-                document = try await client.fetchDocument("/tokens", as: TokensDocument.self)
-            } catch {
-                if error.isTransient, ContinuousClock.now < deadline { continue }
-                // A 401 means that the caller has revoked its own token. In that case, the controller has already
-                // waited for the processes to apply the change before it responded.
-                if error.httpStatus != 401 { Output.note("cannot check the progress of the change: \(error.message)") }
-                break
-            }
-        }
-        guard !document.lagging.isEmpty else { return }
-        let names: String = document.lagging.joined(separator: ", ")
-        guard isRevocation else {
-            return Output.note("warning: the change is saved, but not yet confirmed by \(names)")
-        }
-        throw CommandFailure(
-            .error,
-            """
-            the revocation is saved, but not confirmed by \(names), where the token may still be valid. It takes effect \
-            there once they reach the controller; `kv status` names them until then
-            """)
+        let response = try await context.request(method, "/tokens", [("name", name)] + parameters)
+        return try context.decode(TokensDocument.self, from: response)
     }
 }
 
@@ -185,6 +133,16 @@ private struct LocalTokens: TokenStore {
     let path: String
     let dataDirectories: [String]
     let revocation: LocalRevocation
+
+    /// Waits for other commands that are editing the file, because the later write would drop the earlier one's token
+    /// or revocation. Closing the result releases the lock.
+    private func lockDirectory() throws -> FileDescriptor {
+        // This reports a missing or unreadable file with advice.
+        _ = try TokenFile(path: path)
+        let directory = try FileDescriptor.open(parentDirectory(of: path), .readOnly, options: .closeOnExec)
+        Posix.waitForLock(directory.rawValue)
+        return directory
+    }
 
     /// Reads the copy of the cluster's tokens that each process on this machine keeps in its data directory.
     private func readTokenReplicas() -> [TokenReplica] {
@@ -223,6 +181,8 @@ private struct LocalTokens: TokenStore {
     }
 
     func restore(_ backup: TokenLedger) async throws -> Int {
+        let lock: FileDescriptor = try lockDirectory()
+        defer { try? lock.close() }
         var file = try TokenFile(path: path)
         let clusterLedger = receivedLedger(with: file)
         let currentLedger = clusterLedger ?? file.ledger
@@ -257,6 +217,8 @@ private struct LocalTokens: TokenStore {
     func tokens(named name: String) throws -> [TokensDocument.Token] { try list().filter { $0.name == name } }
 
     func add(_ name: String, rights: Grant.Rights, prefix: String?, revoking old: [TokensDocument.Token]) async throws {
+        let lock: FileDescriptor = try lockDirectory()
+        defer { try? lock.close() }
         var file = try TokenFile(path: path)
         let (token, oldIDs) = (AccessToken(name: name), old.compactMap(\.id))
         let previousTokens = validTokens(with: file).filter { oldIDs.contains($0.fingerprint) }
@@ -271,6 +233,8 @@ private struct LocalTokens: TokenStore {
     }
 
     func revoke(_ name: String, id: String?) async throws {
+        let lock: FileDescriptor = try lockDirectory()
+        defer { try? lock.close() }
         var file = try TokenFile(path: path)
         func matches(_ token: TokenLedger.Token) -> Bool {
             token.name == name && (id == nil || token.fingerprint == id)

@@ -7,8 +7,8 @@ protocol CommandLease: Sendable {
     var deadline: ContinuousClock.Instant { get }
     /// The error to report if the command was stopped because `deadline` passed.
     var renewalOverdueError: StoreError { get }
-    /// The values for `KV_FENCING_TOKEN` and `KV_LOCK_OWNER`; `nil` leaves those variables unchanged.
-    var fencing: (token: String, owner: String)? { get }
+    /// The lock's values for the command's environment; `nil` leaves the environment unchanged.
+    var fencing: (token: KVProtocols.Version, owner: String)? { get }
 
     /// Renews the lease until it is lost or the task is cancelled. Returns the reason for the loss, or `nil` after a
     /// cancellation.
@@ -16,11 +16,11 @@ protocol CommandLease: Sendable {
 }
 
 extension HeldLock: CommandLease {
-    var fencing: (token: String, owner: String)? { (token.description, String(decoding: owner, as: UTF8.self)) }
+    var fencing: (token: KVProtocols.Version, owner: String)? { (token, String(decoding: owner, as: UTF8.self)) }
 }
 
 extension StoreSession: CommandLease {
-    var fencing: (token: String, owner: String)? { nil }
+    var fencing: (token: KVProtocols.Version, owner: String)? { nil }
 
     var renewalOverdueError: StoreError {
         StoreError(.lockLost, "lost the session: \(lost.first?.description ?? "its keys were not renewed in time")")

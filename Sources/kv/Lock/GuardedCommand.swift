@@ -67,7 +67,8 @@ final class GuardedCommand: Sendable {
             }
             state.isStarted = true
             kv_watchdog_start(
-                watchdog, Self.watchdogDeadline(of: lease), lease.fencing?.token ?? "", lease.fencing?.owner ?? "")
+                watchdog, Self.watchdogDeadline(of: lease), lease.fencing?.token.description ?? "",
+                lease.fencing?.token.fixedWidth ?? "", lease.fencing?.owner ?? "")
         }
         let renewalTask = Task(executorPreference: executor) { [watchdog] in
             let loss = await lease.renewUntilLost {

@@ -1,4 +1,5 @@
 import KVClient
+import KVProtocols
 import KVServer
 
 /// The lease of `kv session --keep-running`. It never stops the command, and puts lost keys again instead.
@@ -8,7 +9,7 @@ struct Registration: CommandLease {
 
     var deadline: ContinuousClock.Instant { .now + .seconds(100 * 365 * 86_400) }
     var renewalOverdueError: StoreError { session.renewalOverdueError }
-    var fencing: (token: String, owner: String)? { nil }
+    var fencing: (token: KVProtocols.Version, owner: String)? { nil }
 
     func renewUntilLost(onRenewal: @escaping @Sendable () -> Void) async -> StoreError? {
         var failedKinds: Set<StoreError.Kind> = []

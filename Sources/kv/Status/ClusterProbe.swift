@@ -38,7 +38,7 @@ struct ClusterProbe: Sendable {
             at: node.publicURL ?? "\(server.usesTLS ? "https" : "http")://\(node.address)"
         ).replacingTimeout(with: target.clientTimeout)
         endpoint.clusterID = map.clusterID
-        let path: String = "/kv/\(randomProbeKey(for: node.name).percentEncoded)?timeout=\(target.timeoutMilliseconds)"
+        let path: String = KeyTarget.make(randomProbeKey(for: node.name)) + "?timeout=\(target.timeoutMilliseconds)"
         let value: [UInt8] = Self.randomBytes(bytes)
         var row = ProbeReport.Row(node: node.name, url: endpoint.url, bytes: bytes)
         var start = ContinuousClock.now

@@ -15,7 +15,8 @@ struct ConfigurationOptions: ParsableArguments {
     /// The environment variables that belong to the client, to `kv lock` or to the build. A server ignores them instead
     /// of reporting them as unknown settings.
     private static let nonServerVariables = [
-        "KV_URL", "KV_CA", "KV_TOKEN", "KV_UNDO", "KV_FENCING_TOKEN", "KV_LOCK_OWNER", "KV_COMMIT",
+        "KV_URL", "KV_CA", "KV_TOKEN", "KV_UNDO", "KV_FENCING_TOKEN", "KV_FENCING_TOKEN_FIXED_WIDTH", "KV_LOCK_OWNER",
+        "KV_COMMIT",
     ]
 
     /// Returns the settings from the environment, which override those in the configuration file. Callers add the

@@ -12,7 +12,7 @@ struct NodeSet {
 
     let name: String
     let count: Int
-    let client: CommandClient
+    let client: StoreClient
 
     /// Invites the missing nodes and drains the surplus nodes. Safe to call again after any failure.
     /// - Throws: a transient `CommandFailure` while the set must not be resized or restarted yet.

@@ -41,7 +41,7 @@ struct ProcessSupervisor: Sendable {
                 log.locked { $0.append(line) }
                 if let level = LogLine.level(of: line), level < .warning { return }
                 // Skip the controller's events, because `ClusterWatcher` prints them.
-                if wasEverHealthy(), line.contains("kv.event") { return }
+                if wasEverHealthy(), LogLine.hasField("kv.event", in: line) { return }
                 printLine(String(line))
             }
             let termination = await wait(for: child, waitBeforeStopping)

@@ -1,6 +1,6 @@
 import FoundationEssentials
+import KVProtocols
 import KVServer
-import Logging
 import Synchronization
 
 /// The output of the node that `kv backend verify` runs, across its restarts. Thread-safe.
@@ -18,17 +18,11 @@ final class NodeLog: Sendable {
     func append(_ line: Substring) {
         guard !line.isEmpty else { return }
         let printableLine = Terminal.printable(String(line.prefix(NodeLog.maximumLineLength)))
-        let isCorruption = NodeLog.reportsCorruption(line)
+        // Only the lines about corruption have a code.
+        let isCorruption = LogLine.hasField(ReasonCode.logField, in: line)
         state.locked { state in
             state.lines = Array(state.lines.suffix(NodeLog.maximumLineCount - 1)) + [printableLine]
             if isCorruption, state.corruption == nil { state.corruption = printableLine }
         }
-    }
-
-    private static func reportsCorruption(_ line: Substring) -> Bool {
-        guard let level = LogLine.level(of: line), level >= .warning else { return false }
-        // Ignore the fields after the message, because they contain the user's paths.
-        let message = line.split(separator: " ").prefix { !$0.contains("=") }
-        return message.contains { $0.hasPrefix("corrupt") || $0.hasPrefix("quarantine") }
     }
 }

@@ -1,6 +1,7 @@
 import FoundationEssentials
 import KVClient
 import KVDocuments
+import KVProtocols
 
 /// An HTTP client for the health and metrics of the node that `kv backend verify` runs. The waiting methods have no
 /// timeout, so the caller must enforce a deadline.
@@ -8,9 +9,9 @@ struct NodeProbe: Sendable {
     static let pollInterval = Duration.milliseconds(20)
 
     /// The reason codes of `/health` that indicate a real fault, and that a slow machine cannot cause.
-    private static let faultCodes: Set = [
-        "backend_corrupt", "records_corrupt", "replica_quarantined", "replicas_checking", "replicas_rebuilding",
-        "scrub_unreadable", "storage_failed",
+    private static let faultCodes: Set<ReasonCode> = [
+        .backendCorrupt, .recordsCorrupt, .replicaQuarantined, .replicasChecking, .replicasRebuilding, .scrubUnreadable,
+        .storageFailed,
     ]
 
     let endpoint: Endpoint
@@ -48,7 +49,8 @@ struct NodeProbe: Sendable {
     func checkHealth() async throws(CommandFailure) -> NodeHealthDocument {
         // A node that is not ready sends the same document with status 503.
         let health = try endpoint.decode(NodeHealthDocument.self, from: try await endpoint.send(.get, "/health"))
-        for (code, reason) in zip(health.reasonCodes ?? [], health.reasons) where NodeProbe.faultCodes.contains(code) {
+        for (code, reason) in zip(health.reasonCodes ?? [], health.reasons)
+        where NodeProbe.faultCodes.contains(ReasonCode(rawValue: code)) {
             throw CommandFailure(.error, "the node reports \(code): \(reason)")
         }
         return health

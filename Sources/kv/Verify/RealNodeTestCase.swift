@@ -73,7 +73,8 @@ struct RealNodeTestCase {
 
     private func runSteps() async throws {
         let node = try NodeUnderTest(backend, in: suite.temporaryFolder)
-        let workload = NodeWorkload(store: try node.probe.endpoint.makeStoreClient(fallbacks: []), seed: suite.seed)
+        let workload = NodeWorkload(
+            store: try await StoreClient([node.probe.endpoint]).discoveringNodes(), seed: suite.seed)
         for step in RealNodeTestCase.steps {
             do {
                 try await perform(step.action, node, workload)

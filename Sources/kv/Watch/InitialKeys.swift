@@ -11,14 +11,14 @@ struct InitialKeys {
     /// be printed after the listed value.
     private static let maximumVersions = 1_000_000
 
-    private let reader: KeyReader
+    private let context: TransferContext
     private let prefix: String?
     /// The only key to read, if a single key is watched; `nil` to list the keys under `prefix`.
     private let key: String?
     private var listedVersions: [[UInt8]: KVProtocols.Version] = [:]
 
-    init(_ reader: KeyReader, prefix: String?, key: String?) {
-        self.reader = reader
+    init(_ context: TransferContext, prefix: String?, key: String?) {
+        self.context = context
         self.prefix = prefix
         self.key = key
     }
@@ -51,8 +51,8 @@ struct InitialKeys {
         var hasWarned = false
         while true {
             do {
-                if let key { return (try await reader.get(key).map { [$0] } ?? [], nil) }
-                let page = try await reader.list(prefix, cursor: cursor, [("values", "true")]).page
+                if let key { return (try await context.get(key).map { [$0] } ?? [], nil) }
+                let page = try await context.list(prefix, cursor: cursor, [("values", "true")]).page
                 return (page.keys, page.nextCursor)
             } catch let failure as CommandFailure where failure.isTransient {
                 if !hasWarned { Terminal.printError(failure.message + "; retrying") }

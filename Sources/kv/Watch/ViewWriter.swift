@@ -87,8 +87,7 @@ struct ViewWriter: Sendable {
         if path == nil, command == nil { Terminal.write(Output.json(document)) }
         if let path {
             do throws(StorageError) {
-                try FileReplacement.write(
-                    document, to: path, suffix: FileReplacement.userPathSuffix, keepingPermissions: true)
+                try FileReplacement(sharedPath: path, .kept(newMode: 0o600)).commit(document)
             } catch {
                 let problem: String = Terminal.printable("cannot write \(path): \(error.message)")
                 // A path that has never worked is probably wrong.

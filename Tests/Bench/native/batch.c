@@ -22,7 +22,7 @@ typedef struct {
 typedef struct {
     Group sent;  // Empty while the connection is free. A client becomes NULL when its result arrives.
     int results;
-    bool has_head, is_chunked, is_streamed;
+    bool has_head, is_chunked;
     size_t content_length;
     Buffer input, body;  // The bytes not yet consumed, before and after removing the HTTP framing.
 } Exchange;
@@ -43,12 +43,6 @@ static void consume(Buffer *buffer, size_t length) {
 
 static void open_exchange(Connection *connection) {
     if (!(connection->session = calloc(1, sizeof(Exchange)))) fail("out of memory");
-}
-
-// For servers that reject the `stream` parameter.
-static void open_unstreamed(Connection *connection) {
-    target = "/batch?timeout=10000";
-    open_exchange(connection);
 }
 
 static void enqueue(Connection *connection, Client *client) {
@@ -84,11 +78,10 @@ static void flush(Connection *connection) {
     else send_batch(connection, &exchange->sent);
 }
 
-// A server that does not stream returns its results in request order, without indices.
 static void read_result(Exchange *exchange, const char *result) {
     static const char field[] = "\"index\":";
     const char *found = strstr(result, field);
-    long index = found ? atol(found + strlen(field)) : exchange->is_streamed ? -1 : exchange->results;
+    long index = found ? atol(found + strlen(field)) : -1;
     Client *client = index >= 0 && index < exchange->sent.count ? exchange->sent.clients[index] : NULL;
     if (!client) fail("a batch result has a missing, repeated or invalid index: %.800s", result);
     if (!strstr(result, "\"status\":200") || !is_result_for(client, result))
@@ -125,11 +118,10 @@ static void read_lines(Exchange *exchange, bool has_ended) {
 static bool read_head(Exchange *exchange) {
     const char *head = exchange->input.text, *end = strstr(head, "\r\n\r\n");
     if (!end) return false;
-    const char *size = http_header(head, "content-length"), *type = http_header(head, "content-type");
+    const char *size = http_header(head, "content-length");
     exchange->is_chunked = http_header(head, "transfer-encoding");
-    if (strncmp(head, "HTTP/1.1 200", 12) || !type || !(size || exchange->is_chunked))
+    if (strncmp(head, "HTTP/1.1 200", 12) || !(size || exchange->is_chunked))
         fail("unexpected response to a batch: %.800s", head);
-    exchange->is_streamed = memmem(type, strcspn(type, "\r"), "ndjson", 6);
     exchange->content_length = size ? atol(size) : 0;
     consume(&exchange->input, end + 4 - head);
     return exchange->has_head = true;
@@ -178,5 +170,3 @@ static void receive(Connection *connection, const char *bytes, size_t length) {
 }
 
 const Protocol batch_protocol = {.open = open_exchange, .request = enqueue, .receive = receive, .flush = flush};
-const Protocol unstreamed_batch_protocol = {
-    .open = open_unstreamed, .request = enqueue, .receive = receive, .flush = flush};

@@ -23,12 +23,10 @@ static const struct {
     bool pipelines;
 } MODES[] = {
     {"http", &http_protocol},
+    {"http-general", &general_http_protocol},
     {"http-batch", &batch_protocol, .shared = 2},
-    {"http-batch-unstreamed", &unstreamed_batch_protocol, .shared = 2},
-    {"grpc", &grpc_protocol},
     {"grpc-multiplexed", &grpc_protocol, .shared = 1},
     {"resp", &resp_protocol, .pipelines = true},
-    {"resp-wait", &resp_wait_protocol, .pipelines = true},
     {"resp-waitaof", &resp_waitaof_protocol, .pipelines = true},
 };
 

@@ -42,8 +42,8 @@ typedef struct {
     void (*flush)(Connection *);  // Optional. Called before the event loop waits.
 } Protocol;
 
-extern const Protocol http_protocol, batch_protocol, unstreamed_batch_protocol;
-extern const Protocol resp_protocol, resp_wait_protocol, resp_waitaof_protocol;
+extern const Protocol http_protocol, general_http_protocol, batch_protocol;
+extern const Protocol resp_protocol, resp_waitaof_protocol;
 // Weak, so that a build without grpc.c does not need libnghttp2.
 extern const Protocol grpc_protocol __attribute__((weak));
 

@@ -7,24 +7,13 @@
 #include "protobuf.h"
 
 // Field numbers from etcd's rpc.proto and kv.proto.
-enum { REQUEST_KEY = 1, PUT_VALUE = 2, TXN_SUCCESS = 2, OPERATION_PUT = 2 };
-enum { RESPONSE_HEADER = 1, HEADER_REVISION = 3, RANGE_KVS = 2, TXN_SUCCEEDED = 2, RECORD_KEY = 1, RECORD_VALUE = 5 };
-
-static size_t write_put(char *target, const char *key, const Client *client) {
-    size_t used = write_field(target, REQUEST_KEY, key, strlen(key));
-    return used + write_field(target + used, PUT_VALUE, client->value, client->value_length);
-}
+enum { REQUEST_KEY = 1, PUT_VALUE = 2 };
+enum { RESPONSE_HEADER = 1, HEADER_REVISION = 3, RANGE_KVS = 2, RECORD_KEY = 1, RECORD_VALUE = 5 };
 
 static size_t write_message(char *target, const Client *client) {
-    if (client->operation == GET) return write_field(target, REQUEST_KEY, client->key, strlen(client->key));
-    if (client->operation == PUT) return write_put(target, client->key, client);
-    size_t used = 0;
-    for (int index = 0; index < 2; index++) {
-        char put[MAX_MESSAGE], operation[MAX_MESSAGE];
-        size_t length = write_put(put, index ? client->second_key : client->key, client);
-        length = write_field(operation, OPERATION_PUT, put, length);
-        used += write_field(target + used, TXN_SUCCESS, operation, length);
-    }
+    if (client->operation == TXN) fail("gRPC supports only get and put");
+    size_t used = write_field(target, REQUEST_KEY, client->key, strlen(client->key));
+    if (client->operation == PUT) used += write_field(target + used, PUT_VALUE, client->value, client->value_length);
     return used;
 }
 
@@ -33,7 +22,6 @@ static bool is_valid(const Client *client) {
     Bytes message = {client->response + PREFIX, client->response_length - PREFIX};
     if (!find_field(find_field(message, RESPONSE_HEADER), HEADER_REVISION).start) return false;
     if (client->operation == PUT) return true;
-    if (client->operation == TXN) return find_field(message, TXN_SUCCEEDED).start;
     Bytes record = find_field(message, RANGE_KVS), key = find_field(record, RECORD_KEY);
     return key.start && key.length == strlen(client->key) && !memcmp(key.start, client->key, key.length) &&
            find_field(record, RECORD_VALUE).length == client->value_length;
@@ -106,8 +94,7 @@ static nghttp2_nv header(const char *name, const char *value) {
 }
 
 static void request(Connection *connection, Client *client) {
-    static const char *const paths[] = {
-        [GET] = "/etcdserverpb.KV/Range", [PUT] = "/etcdserverpb.KV/Put", [TXN] = "/etcdserverpb.KV/Txn"};
+    static const char *const paths[] = {[GET] = "/etcdserverpb.KV/Range", [PUT] = "/etcdserverpb.KV/Put"};
     size_t length = write_message(client->request + PREFIX, client);
     client->request[0] = 0;
     memcpy(client->request + 1, &(uint32_t){htonl(length)}, 4);

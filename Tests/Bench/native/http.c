@@ -5,15 +5,18 @@
 
 #include "http.h"
 
+static const char *extra_line = "";
+
 static void request(Connection *connection, Client *client) {
     char body[MAX_MESSAGE - 512], *text = client->request;
     int length, port = connection->port;
     const char *key = client->key, *value = client->value;
     if (client->operation == GET) {
-        length = snprintf(text, MAX_MESSAGE, "GET /kv/%s" HOST "\r\n", key, port, authorization_line);
+        length = snprintf(text, MAX_MESSAGE, "GET /kv/%s" HOST "%s\r\n", key, port, authorization_line, extra_line);
     } else if (client->operation == PUT) {
         length = snprintf(body, sizeof body, "{\"value\":\"%s\"}", value);
-        length = snprintf(text, MAX_MESSAGE, "PUT /kv/%s" HOST BODY, key, port, authorization_line, length, body);
+        length = snprintf(text, MAX_MESSAGE, "PUT /kv/%s" HOST "%s" BODY, key, port, authorization_line, extra_line,
+                          length, body);
     } else {
         length = snprintf(body, sizeof body, "{\"then\":[" JSON_PUT "," JSON_PUT "]}", key, value, client->second_key, value);
         length = snprintf(text, MAX_MESSAGE, "POST /txn" HOST BODY, port, authorization_line, length, body);
@@ -54,4 +57,9 @@ static void receive(Connection *connection, const char *bytes, size_t length) {
     complete(client, !leader || !server || strncmp(leader, server, strcspn(leader, "\r") + 1));
 }
 
+// The fast path's parser declines this header, and leaves the rest of the connection to the general path, as if there
+// were no fast path. The header has no other effect.
+static void avoid_fast_path(Connection *connection) { extra_line = "Proxy-Connection: keep-alive\r\n"; }
+
+const Protocol general_http_protocol = {.open = avoid_fast_path, .request = request, .receive = receive};
 const Protocol http_protocol = {.request = request, .receive = receive};

@@ -1,21 +1,15 @@
-// SET and GET over the Redis protocol. A pipeline, with its WAIT or WAITAOF if any, is sent in one write.
+// SET and GET over the Redis protocol. A pipeline, with its WAITAOF if any, is sent in one write.
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "generator.h"
 
-typedef enum { NO_WAIT, WAIT, WAITAOF } Wait;
-
-static const char *const WAIT_COMMANDS[] = {
-    [NO_WAIT] = "",
-    [WAIT] = "*3\r\n$4\r\nWAIT\r\n$1\r\n1\r\n$1\r\n0\r\n",
-    [WAITAOF] = "*4\r\n$7\r\nWAITAOF\r\n$1\r\n1\r\n$1\r\n1\r\n$1\r\n0\r\n",
-};
+static const char WAITAOF[] = "*4\r\n$7\r\nWAITAOF\r\n$1\r\n1\r\n$1\r\n1\r\n$1\r\n0\r\n";
 // More than a command needs in addition to its value.
 enum { COMMAND_OVERHEAD = 64 };
 
-static Wait wait_kind;
+static bool waits;
 
 static void request(Connection *connection, Client *client) {
     if (client->operation == TXN) fail("RESP supports only get and put");
@@ -35,7 +29,7 @@ static void request(Connection *connection, Client *client) {
         if (client->operation == PUT) end = stpcpy(stpcpy(end, before_value), client->value);
         end = stpcpy(end, "\r\n");
     }
-    end = stpcpy(end, WAIT_COMMANDS[wait_kind]);
+    if (waits) end = stpcpy(end, WAITAOF);
     send_all(connection, client->request, end - client->request);
 }
 
@@ -75,16 +69,14 @@ static void receive(Connection *connection, const char *bytes, size_t length) {
     const char *reply = client->response;
     for (int index = 0; index < client->depth; index++)
         reply = client->operation == PUT ? read_exactly(reply, "+OK\r\n") : read_value(reply, client);
-    if (wait_kind == WAITAOF) reply = read_acknowledgements(read_exactly(reply, "*2\r\n"), "a local sync");
-    if (wait_kind != NO_WAIT) reply = read_acknowledgements(reply, "a replica");
+    if (waits) reply = read_acknowledgements(read_exactly(reply, "*2\r\n"), "a local sync");
+    if (waits) reply = read_acknowledgements(reply, "a replica");
     if (!reply) return;
     if (reply != client->response + client->response_length) fail("unexpected extra reply: %.200s", reply);
     complete(client, false);
 }
 
-static void use_wait(Connection *connection) { wait_kind = WAIT; }
-static void use_waitaof(Connection *connection) { wait_kind = WAITAOF; }
+static void use_waitaof(Connection *connection) { waits = true; }
 
 const Protocol resp_protocol = {.request = request, .receive = receive};
-const Protocol resp_wait_protocol = {.open = use_wait, .request = request, .receive = receive};
 const Protocol resp_waitaof_protocol = {.open = use_waitaof, .request = request, .receive = receive};

@@ -8,7 +8,6 @@ A scenario is a module with a docstring for `--help` and these functions:
 """
 
 import argparse
-import difflib
 import importlib
 import os
 import pathlib
@@ -22,16 +21,14 @@ sys.path.append(str(pathlib.Path(__file__).resolve().parents[2] / "System"))
 from harness.processes import end_all, exit_on_signals
 from harness.program import ROOT, is_optimized, say
 
-sys.path.extend([f"{ROOT}/Tests/System/Nemesis", f"{ROOT}/Sources/Clients/Python"])
+sys.path.append(f"{ROOT}/Tests/System/Nemesis")
 
-DEFAULT = "suite"
-NAMES = (DEFAULT, "compare", "availability", "backup", "choice", "controller", "idle", "import", "join")
-NAMES += ("compaction", "coordination", "locks", "profile", "redis-failover", "redis-protocol", "slow-links", "speed")
-NAMES += ("growth", "listings")
+DEFAULT = "speed"
+NAMES = (DEFAULT, "redis-failover", "idle", "controller", "growth", "memory", "choice", "profile")
 
 
 def module(name):
-    return importlib.import_module("scenarios." + ("import_" if name == "import" else name.replace("-", "_")))
+    return importlib.import_module("scenarios." + name.replace("-", "_"))
 
 
 def overview():
@@ -41,9 +38,7 @@ def overview():
 
 def parse(argv):
     """The scenario's module and its options. Exits with status 2 if the command line is invalid."""
-    name, words = os.path.basename(argv[0]), argv[1:]
-    if name not in NAMES:
-        name, words = (words[0], words[1:]) if words and words[0] in NAMES else (DEFAULT, words)
+    name, words = (argv[1], argv[2:]) if argv[1:] and argv[1] in NAMES else (DEFAULT, argv[1:])
     scenario = module(name)
     parser = argparse.ArgumentParser(
         f"run {name}", description=scenario.__doc__, formatter_class=argparse.RawDescriptionHelpFormatter
@@ -52,9 +47,6 @@ def parse(argv):
     scenario.add_options(parser)
     if name == DEFAULT and {"-h", "--help"} & set(words):
         parser.epilog = overview()
-    # The default scenario would take a misspelled name for its result file, and run for an hour.
-    if name == DEFAULT and words and not set("./") & set(words[0]) and difflib.get_close_matches(words[0], NAMES):
-        parser.error(f"{words[0]} is not one of the scenarios {', '.join(NAMES)}; for a result file, use ./{words[0]}")
     given = parser.parse_args(words)
     if hasattr(scenario, "check") and (problem := scenario.check(given)):
         parser.error(problem)

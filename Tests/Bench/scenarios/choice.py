@@ -6,14 +6,17 @@ Exits with status 1 if a ratio to the first backend is off by more than 25%, or 
 10% slower than the best. Use a release build and an otherwise idle machine.
 """
 
+import argparse
 import itertools
 import json
+import pathlib
+import tempfile
 import time
 from statistics import mean
 
-import load
 import options
 import report
+from generator import Result
 from harness import processes
 from harness.program import say
 from machine import BenchError
@@ -60,6 +63,15 @@ def predict(given, folder, reads, size):
     return document["recommended"]["name"], rates
 
 
+def bench(given: argparse.Namespace, store: Store, reads: int, size: int) -> Result:
+    """The report of `kv bench cluster`, which has the comparison's workload."""
+    command = [kv_binary(), "bench", "cluster", *(f"127.0.0.1:{port}" for port in store.ports), "--no-load"]
+    command += [f"--mix=reads-{reads}", f"--records={given.keys}", f"--value-bytes={size}"]
+    with tempfile.NamedTemporaryFile(suffix=".json") as file:
+        processes.output([*command, f"--warm-up={given.warm_up}", f"--duration={given.seconds}", f"--json={file.name}"])
+        return json.loads(pathlib.Path(file.name).read_text())
+
+
 def observe(given, folder, reads, size):
     """The mean rate of each backend's clusters."""
 
@@ -67,15 +79,7 @@ def observe(given, folder, reads, size):
         with Store(f"{folder}/{backend}", backend).running() as store:
             store.load(given.keys, size)
             store.drain()
-            result = load.bench(
-                store.ports,
-                mix=f"reads-{reads}",
-                records=given.keys,
-                value_bytes=size,
-                no_load=True,
-                warm_up=given.warm_up,
-                seconds=given.seconds,
-            )
+            result = bench(given, store, reads, size)
         if set(result["failed"]) - OVERLOAD or result["missing"]:
             raise BenchError(f"{backend}: {result['failed']} failed, and {result['missing']} reads found no key")
         say(f"  measured, {backend}: {result['per_second']:.0f}")

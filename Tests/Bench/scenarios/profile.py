@@ -1,8 +1,8 @@
 """Records the profile with which release builds are optimized. `make profile` builds its binary and runs it.
 
 KV_EXECUTABLE must be built with `Sources/Packaging/release-flags instrumented`. The compiler treats a branch that never
-ran as rare, so the loads cover every backend, TLS, transactions, watches, Redis's data types, a backup and a repair.
-They take about two minutes."""
+ran as rare, so the loads cover every backend, TLS, transactions, watches, Redis's data types, bulk commands and a
+repair. They take about two minutes."""
 
 import argparse
 import contextlib
@@ -22,9 +22,8 @@ from harness.program import ROOT, say
 from harness.redis_servers import RedisCluster
 from machine import BenchError
 from redis_load import VALUE, fill
-from redis_systems import SETTINGS
+from redis_systems import SETTINGS, master
 from servers import Store, key_name
-from speed_systems import master
 
 KEYS = {"lmdb": 50_000, "sqlite": 10_000, "file": 2_000}
 PARTS = {"lmdb": 1.0, "sqlite": 0.25, "file": 0.25}
@@ -75,10 +74,10 @@ def train(folder: str, seconds: float) -> None:
                 generator.generate(store, "put", keys, seconds * PARTS[backend], 0, "http", rate=1_000)
             training.coordinate(store, seconds * PARTS[backend])
             training.http_requests(store)
-            training.back_up(store)
+            training.bulk_commands(store)
             training.repair(store, keys)
     say("training with TLS")
-    with recording(secured.SecuredStore(f"{folder}/tls", "lmdb", None)) as store:
+    with recording(secured.SecuredStore(f"{folder}/tls", "lmdb")) as store:
         http_loads(store, KEYS["sqlite"], seconds / 2)
 
 

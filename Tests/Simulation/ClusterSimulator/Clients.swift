@@ -183,12 +183,9 @@ final class Clients: @unchecked Sendable {
         completion: @escaping @Sendable (PeerReply) -> Void
     ) {
         let id = begin(at: process)
-        let drive = hosts.first { $0.name == process.core.cluster.name(of: leader) }?.drive
         process.put(
             .sendRequest(leader, request, deadline: process.deadline(after: 1_000_000)) { [unowned self] reply in
                 end(id)
-                // Listings are not verified: see docs/reference/storage.md.
-                if case .list = request, drive?.wasCorrupted == true { return }
                 reply.map(completion)
             })
     }

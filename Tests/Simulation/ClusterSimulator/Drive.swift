@@ -149,6 +149,16 @@ final class Drive: @unchecked Sendable {
         return isChanged
     }
 
+    /// Silently replaces or drops the backend's record. Returns the previous one.
+    func replace(_ key: Key, with wrong: Record?) -> Record? {
+        wasCorrupted = true
+        let partition = key.partition(of: scenario.partitions)
+        return backend.state.withLock { state in
+            defer { state.content.records[partition, default: [:]][key] = wrong }
+            return state.content.records[partition]?[key]
+        }
+    }
+
     /// The node does not sync the reserve files, because it creates them long before a disk fills up. In a simulation,
     /// a disk fills up within a second.
     private static func writeBackReserves(in image: inout DiskImage) {

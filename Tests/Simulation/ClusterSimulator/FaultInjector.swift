@@ -135,7 +135,8 @@ final class FaultInjector {
             doomed.append(process)
         case .garbledRecord, .droppedRecord, .revertedRecord:
             let victim = corruptHost ?? host
-            let keys = cluster.scenario.redis == nil ? cluster.scenario.keys : victim.drive.keys
+            let hasOwnKeys: Bool = cluster.scenario.redis != nil || cluster.scenario.profile == .moments
+            let keys = hasOwnKeys ? victim.drive.keys : cluster.scenario.keys
             guard !keys.isEmpty, corrupt(time.random.pick(keys), on: victim, fault) else { return false }
             corruptHost = victim
         }

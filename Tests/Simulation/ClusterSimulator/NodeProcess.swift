@@ -53,7 +53,9 @@ final class NodeProcess: @unchecked Sendable {
         let uptime = time.random.around(1_000_000_000)
         let clock = NodeClock(
             monotonicNanoseconds: { (uptime + time.now + (drive.spent ?? 0)) * 1_000 },
-            wallMilliseconds: { time.wallMilliseconds })
+            cluster: ClusterClock(
+                bootMicroseconds: { uptime + time.now }, wallMicroseconds: { time.wallMicroseconds(on: settings.name) })
+        )
         drive.updateFreeSpace()
         let directory = try DataDirectory(
             path: "/data", backendType: settings.backend, disk: drive.disk, newIdentity: time.random.next() | 1,

@@ -50,6 +50,8 @@ enum ClusterProfile: String, CaseIterable {
     case listings
     /// Start at an older cluster level, with a `StopAllMigration` during the faults.
     case upgrades, embeddedUpgrades
+    /// `MomentClients`, under a subset of the faults that end leaderships, move replicas or corrupt records.
+    case moments
 
     var hasControlPorts: Bool {
         Self.allCases.drop { $0 != .embedded }.prefix { $0 != .rollback }.contains(self)
@@ -89,6 +91,11 @@ enum ClusterProfile: String, CaseIterable {
         case .upgrades:
             [.crash, .powerCut, .blackout, .isolation, .oneWayPartition, .controllerCrash, .drain, .wipe, .fullDisk]
         case .embeddedUpgrades: [.activeCrash, .interruptedCommit, .powerCut, .isolation, .drain, .wipe]
+        case .moments:
+            [
+                .crash, .powerCut, .gracefulRestart, .isolation, .oneWayPartition, .linkReset, .drain, .wipe,
+                .slowReads, .slowWrites, .droppedRecord, .revertedRecord,
+            ]
         case .zones: [.zoneOutage, .zoneOutage, .crash, .drain, .wipe]
         case .redisFailovers: [.crash, .powerCut, .gracefulRestart, .isolation, .oneWayPartition, .linkReset]
         case .redisEvents: Self.redisFailovers.faults + [.slowReads, .slowWrites, .hungWrites]
@@ -153,7 +160,7 @@ struct Scenario {
             .policies: [max(3, policy.replicas), max(4, policy.replicas + 1)],
         ]
         names = (1...random.pick(sizes[profile] ?? [3, 3, 4, 4, 5])).map { "n\($0)" }
-        partitions = random.pick([1, 2, 2, 4])
+        partitions = random.pick(profile == .moments ? [4, 4, 8] : [1, 2, 2, 4])
         keys = (0..<random.pick(profile == .listings ? [16, 32] : [6, 10, 16])).map {
             Key(unchecked: Array((profile == .listings ? "k\($0 / 5)/\($0)" : "k\($0)").utf8))
         }.sorted()
@@ -161,7 +168,8 @@ struct Scenario {
             [.swarm, .embedded, .redis, .lax, .laxRedis, .upgrades].contains(profile)
             ? Array(random.shuffled(profile.faults).prefix(profile == .upgrades ? 5 : 7))
             // With few kinds of fault, some runs have no reset, which would excuse missing changes.
-            : profile == .watches ? Array(random.shuffled(profile.faults).prefix(2)) : profile.faults
+            : profile == .watches || profile == .moments
+                ? Array(random.shuffled(profile.faults).prefix(2)) : profile.faults
         faultInterval = random.pick([400_000, 900_000])
         networkLatency = random.pick([200, 1_000, 5_000])
         syncLatency = random.pick([500, 4_000, 20_000])

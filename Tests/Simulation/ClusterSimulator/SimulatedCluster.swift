@@ -82,7 +82,7 @@ final class SimulatedCluster {
         injector.start()
         redis?.start()
         time.every(90_000) { [self] in
-            guard injector.isActive, redis == nil else { return }
+            guard injector.isActive, redis == nil, scenario.profile != .moments else { return }
             for _ in 0..<time.random.pick([1, 1, 2, 5]) {
                 time.after(time.random.below(4 * scenario.networkLatency)) { [self] in
                     clients.sendRandomRequest(to: time.random.pick(hosts))
@@ -109,6 +109,8 @@ final class SimulatedCluster {
         let filler = scenario.space.map { DiskFiller(self, space: $0) }
         filler?.start()
         let watchers = profile == .watches ? HubWatchers(self) : nil
+        let moments = profile == .moments ? MomentClients(self) : nil
+        moments?.start()
         upgrade?.start()
         let injector = runFaults(with: redis)
         if scenario.space?.hasLargeValues == false { redis?.backlog?.drain(on: hosts) }
@@ -123,6 +125,11 @@ final class SimulatedCluster {
         if let redis, time.violations.isEmpty {
             redis.check()
             require { redis.garbage ?? problem(draining: injector.draining) }
+        }
+        if let moments {
+            require(moments.problem)
+            moments.check()
+            require { problem(draining: injector.draining) }
         }
         if time.violations.isEmpty, let fault = finalFault(of: profile) {
             fault()

@@ -21,7 +21,13 @@ final class StopAllMigration {
     /// Why the migration is unfinished. Ask only after the faults.
     func problem() -> String? {
         if let host = cluster.hosts.first(where: { $0.oldRelease != nil }) { return "\(host.name) is not upgraded" }
-        guard cluster.controller.map?.level == ClusterLevel.newest else { return "the migration is unfinished" }
+        guard let level: Int = cluster.controller.map?.level, level >= ClusterLevel.oldestRunning else {
+            return "the migration is unfinished"
+        }
+        if level < ClusterLevel.newest {
+            cluster.controller.call { try $0.finishUpgrade() }
+            return "the upgrade is being finalized"
+        }
         if !hasRestoredPolicy, cluster.scenario.migratesToAnotherPolicy {
             hasRestoredPolicy = cluster.controller.call { try $0.setPolicy(cluster.scenario.policy) } != nil
             return "the policy is being restored"
@@ -57,12 +63,13 @@ final class StopAllMigration {
         host.crash(losesPower: time.random.chance(0.3), downFor: time.duration(20, 400, 1_500))
     }
 
-    /// `kv upgrade finish` is not needed, and must not end the wait for a node.
+    /// `kv upgrade finish` must not end the migration's wait for a node.
     private func keepFinalizing() {
         guard cluster.controller.map?.level != ClusterLevel.newest else { return }
         time.after(time.duration(200, 700), keepFinalizing)
         let hasFinalized: Bool? = cluster.controller.call { core in
-            guard core.view.isMigrating else { return false }
+            // The controller of an `OldRelease` works at the newest level.
+            guard core.view.clusterMap?.level != ClusterLevel.newest else { return false }
             try core.finishUpgrade()
             return true
         }

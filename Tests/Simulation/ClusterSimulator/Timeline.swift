@@ -8,6 +8,8 @@ final class Timeline: @unchecked Sendable {
     var random: KVSimulator.Random
     var hash = RunHash()
     var isInjectingFaults = false
+    /// How far the wall clock of each host is ahead.
+    var clockErrors: [String: Int64] = [:]
     /// Set once messages are tampered with, which voids all properties.
     var ignoresViolations = false
     private(set) var now: UInt64 = 0
@@ -25,7 +27,12 @@ final class Timeline: @unchecked Sendable {
         self.isTracing = isTracing
     }
 
-    var wallMilliseconds: UInt64 { 1_700_000_000_000 + now / 1_000 }
+    /// The true time.
+    var wallMilliseconds: UInt64 { wallMicroseconds(on: "") / 1_000 }
+
+    func wallMicroseconds(on host: String) -> UInt64 {
+        UInt64(clamping: Int64(1_700_000_000_000_000 + now) + (clockErrors.isEmpty ? 0 : clockErrors[host] ?? 0))
+    }
 
     /// Events of the same time run in the order of these calls.
     func after(_ delay: UInt64, _ action: @escaping () -> Void) {
@@ -90,6 +97,7 @@ enum Activity: String, CaseIterable {
     case reads, writes, failedConditions, transactions, listings, backups, watchedChanges, refusals, unknownOutcomes
     case forwards, detours, redirects, rejectedGreetings, prefetches, purges, moves, quarantines, slowRecoveries
     case fullRejections, deletesOnFullDisks, removalsOnFullDisks, redisKeptSubscribers
+    case momentListings, momentSnapshots, recopiedPartitions
     case tombstoneRuns, listedGroups, rejectedFinalizations, finalizationsUnderFaults
     case renewals, keptExpiries, hubChanges, hubResets, hubResumesWithinDeliveries
     case rollbacks, rejectedCopies, emptyFounders, splitValues

@@ -55,6 +55,10 @@ struct KeyState: Hashable {
 
 /// Checks whether one key's calls have an order that explains every response, using the Wing and Gong search with
 /// Lowe's memoization.
+///
+/// A write with an unknown outcome can take effect later or never, so an order gains nothing by having used it. The
+/// search skips a state that it has already reached with a subset of those writes. Otherwise it would try every subset
+/// of the writes that an outage left open, although the next put erases their effect.
 public struct LinearizabilityChecker {
     public enum Verdict: Hashable, Sendable {
         case linearizable
@@ -92,9 +96,35 @@ public struct LinearizabilityChecker {
         var state: KeyState
     }
 
+    /// The places that the search has reached.
+    private struct Memo {
+        /// The calls with an unknown outcome, as bits like `Place.done`.
+        private let open: [UInt64]
+        /// The values of `Place.done`, by the place without its open calls.
+        private var variants: [Place: [[UInt64]]] = [:]
+        private(set) var count = 0
+
+        init(_ calls: [Call]) {
+            var open = [UInt64](repeating: 0, count: (calls.count + 63) / 64)
+            for index in calls.indices where calls[index].isOpen { open[index >> 6] |= 1 << UInt64(index & 63) }
+            self.open = open
+        }
+
+        /// Returns `false` if a known place differs at most by having used fewer open calls.
+        mutating func insert(_ place: Place) -> Bool {
+            let key = Place(done: zip(place.done, open).map { $0 & ~$1 }, state: place.state)
+            let isCovered = variants[key, default: []].contains { zip($0, place.done).allSatisfy { $0 & ~$1 == 0 } }
+            guard !isCovered else { return false }
+            variants[key, default: []].append(place.done)
+            count += 1
+            return true
+        }
+    }
+
     public func check() -> Verdict {
         let start = Place(done: [UInt64](repeating: 0, count: (calls.count + 63) / 64), state: KeyState())
-        var seen: Set<Place> = [start]
+        var seen = Memo(calls)
+        _ = seen.insert(start)
         var stack = [start]
         while let place = stack.popLast() {
             func isDone(_ index: Int) -> Bool { place.done[index >> 6] & (1 << UInt64(index & 63)) != 0 }
@@ -108,7 +138,7 @@ public struct LinearizabilityChecker {
                     var next = Place(done: place.done, state: state)
                     next.done[index >> 6] |= 1 << UInt64(index & 63)
                     guard !leavesBehind(next) else { continue }
-                    if seen.insert(next).inserted { stack.append(next) }
+                    if seen.insert(next) { stack.append(next) }
                 }
             }
             if seen.count > limit { return .undecided }

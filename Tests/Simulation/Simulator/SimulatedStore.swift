@@ -151,8 +151,11 @@ public struct SimulatedStore: ReplicaStore {
     public var valueOfAbsentKey: [UInt8]?
     public var hasTimeForScans: Bool { true }
     public var hasTimeInTurn = true
+    public var hasTimeForPurgeBatch = true
     public var hasJournalSpace: Bool = true
     public func canStoreOnFullDisk(bytes: Int) -> Bool { hasJournalSpace }
+    public var hasSpaceForMoves: Bool = true
+    public func hasSpaceForMove(bytes: Int) -> Bool { hasSpaceForMoves }
 
     public func versions(after: Key?, through: Key?, limit: Int) -> LookupResult<WalkPage> {
         let slots = visible.slots.filter { slot in after.map { $0 < slot.key } ?? true }.sorted { $0.key < $1.key }

@@ -93,7 +93,8 @@ struct TransactionChecker {
                 for case .put(let other, let wanted, _, _) in transaction.then where other != key {
                     guard let seen = shown[other], let found = seen.value, found != wanted else { continue }
                     if let before = writers[found], let returned = before.returned, !before.isOpen,
-                        returned < writer.invoked
+                        returned < writer.invoked,
+                        !Self.mayBeNewSum(seen, of: other, renewedBy: before, since: writer.invoked, in: history)
                     {
                         report(id, writer, key, other, "which is older")
                     } else if views.contains(where: { view in
@@ -107,6 +108,28 @@ struct TransactionChecker {
                 }
             }
         }
+    }
+
+    /// Whether an increment after `time` may have produced `record`, although `renewal` wrote the same value earlier.
+    /// A renewal can repeat a sum, and sums are not unique.
+    private static func mayBeNewSum(
+        _ record: Record, of key: Key, renewedBy renewal: Call, since time: UInt64, in history: [Call]
+    ) -> Bool {
+        guard case .put(let renewedKey, _, _, .renewal(var version)) = renewal.operation else { return false }
+        if case .written(let written, _, _, _) = renewal.outcome { version = written }
+        guard renewedKey != key || record.version > version else { return false }
+        var hasIncrement = false
+        for call in history.flatMap(\.parts) {
+            switch (call.operation, call.outcome) {
+            case (.put(_, _, _, .renewal), _): continue
+            case (.put(_, let value, _, _), _) where value == record.value: return false
+            case (.increment(key, _, _), .written(_, _, _, let sum?)):
+                if call.returned ?? .max >= time, Array(String(sum).utf8) == record.value { hasIncrement = true }
+            case (.increment(key, _, _), _) where call.isOpen: hasIncrement = true
+            default: continue
+            }
+        }
+        return hasIncrement
     }
 
     private mutating func report(_ reader: UInt64, _ writer: Call, _ key: Key, _ other: Key, _ why: String) {

@@ -6,12 +6,8 @@ extension VersionChainChecker {
     /// a leader, or the value of a write with an unknown outcome, which takes effect once.
     mutating func checkValues() {
         var unknown: [[UInt8]: (place: Int, isSpent: Bool)] = [:]
-        for (place, call) in calls.enumerated() where Self.isUnplaced(call) {
-            // Only a renewal repeats a value, and it starts after the write that it renews.
-            guard let value = call.value, unknown[value].map({ call.start < calls[$0.place].start }) ?? true else {
-                continue
-            }
-            unknown[value] = (place, false)
+        for (place, call) in calls.enumerated() where Self.isUnplaced(call) && !keepsValue(call) {
+            if let value = call.value { unknown[value] = (place, false) }
         }
         var before: Link.Value = .tombstone
         for link in links {
@@ -32,6 +28,16 @@ extension VersionChainChecker {
                     "\(name(link.firstReader)) showed \(Self.text(value)) at \(link.version), which nobody wrote there"
                         + origin(of: bytes))
             }
+        }
+    }
+
+    /// Whether the call can only write the value that the key already has, as a renewal does. It then explains no
+    /// change of the value.
+    private func keepsValue(_ call: Observation) -> Bool {
+        guard case .compare(let expected) = call.action, let value = call.value else { return false }
+        return expected.allSatisfy { version in
+            let at = place(of: version)
+            return at < links.count && links[at].version == version && links[at].value == .bytes(value)
         }
     }
 

@@ -13,7 +13,7 @@ import KVReplication
 /// It accepts every linearizable history, and some that are not: where an unknown write could explain a response, it
 /// assumes that it does. `LinearizabilityChecker` misses nothing, but handles only short histories.
 ///
-/// Each put must have a unique value.
+/// Each put must have a unique value, unless it repeats the value of the version on which it is conditional.
 public struct VersionChainChecker {
     /// Descriptions of the violations; at most ten for each key.
     public private(set) var violations: [String] = []

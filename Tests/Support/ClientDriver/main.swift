@@ -3,7 +3,6 @@ import KVClient
 
 // Runs the Swift library for Tests/System/Clients: kv-client-driver SECONDS discover|given ADDRESS...
 // Each input line is an operation and a percent-encoded key. Each output line is the result, or the kind of the error.
-// For Tests/Bench, the line `load put|get TASKS KEYS MILLISECONDS` measures concurrent calls.
 
 let followers = Followers()
 
@@ -73,11 +72,6 @@ let client = try StoreClient(
     timeout: .seconds(Double(arguments[1]) ?? 0), discoversNodes: arguments[2] == "discover")
 while let words = readLine()?.split(separator: " ").map(String.init) {
     var result: String
-    if words[0] == "load" {
-        let report = try await load(client, puts: words[1] == "put", words[2...].compactMap { Int($0) })
-        FileHandle.standardOutput.write(Data((report + "\n").utf8))
-        continue
-    }
     do throws(StoreError) {
         result = try await follow(words[0], words[1].removingPercentEncoding ?? "", words.last ?? "", client)
     } catch {

@@ -8,7 +8,7 @@ PATHS = {
     # Sources/Node/HTTP/NodeRoutes.swift
     "/ttl/{key}", "/count", "/session", "/top",
     "/kv/{key}", "/kv/{key}/increment", "/keys", "/batch", "/txn", "/replicas", "/watch",
-    "/backup", "/backup/page", "/backup/report", "/restore/floor",
+    "/backup", "/backup/page", "/backup/cut", "/backup/scans", "/backup/report", "/restore/floor",
     "/livez", "/readyz", "/health", "/metrics", "/version", "/whoami", "/openapi.json",
     # Sources/Controller/HTTP/ControllerRoutes.swift, without /internal/heartbeat, which only nodes send
     "/nodes/{name}", "/nodes/{name}/dispensable", "/nodes/{name}/drain", "/nodes/{name}/undrain", "/alarm/acknowledge",
@@ -62,6 +62,15 @@ def keys(ask, node):
     """Values, conditions and numbers. `node` is one that `node=` may name."""
     key, same = f"/kv/api/{ask.name}/a%20key", f"?timeout=5000&node={node}"
     ask("GET", key, 404, "not_found")
+    ask("GET", key + "?wait=1ms", 304)
+    ask("GET", key + "?wait=5m", 404, "not_found", headers={"If-None-Match": '"9.9.9"'})
+    for query in ("wait", "wait=30", "wait=1.5s", "wait=-1s", "wait=301s", f"wait={'9' * 30}m", "%77ait=1s"):
+        ask("GET", f"{key}?{query}", 400, "bad_parameter")
+    ask("GET", key + "?wait=1s&wait=1s", 400, "duplicate_parameter")
+    ask("GET", key + "?wait=1s&consistency=local", 400, "bad_parameter")
+    for headers in ({"If-Match": '"9.9.9"'}, {"If-None-Match": "*"}, {"If-None-Match": "no tag"}):
+        ask("GET", key + "?wait=1s", 400, "bad_condition", headers=headers)
+    ask("DELETE", key + "?wait=1s", 400, "unknown_parameter")
     ask("GET", "/kv/", 400, "bad_key")
     first = ask("PUT", key + same, 201, body={"value": "one"}, headers={"If-None-Match": "*"}).headers["ETag"]
     ask("PUT", key, 412, "condition_failed", body={"value": "two"}, headers={"If-None-Match": "*"})
@@ -121,6 +130,11 @@ def lists(ask, node):
     ask("GET", f"/keys?preview=1&prefix={prefix}", 200)
     ask("GET", f"/keys?match=*&prefix={prefix}", 200)
     ask("GET", f"/keys?partial=true&prefix={prefix}", 200)
+    known = {"If-None-Match": ask("GET", f"/keys?prefix={prefix}&wait=5m", 200).headers["ETag"]}
+    ask("GET", f"/keys?prefix={prefix}", 304, headers=known)
+    ask("GET", f"/keys?prefix={prefix}&wait=1ms", 304, headers=known)
+    for query in ("wait=6m", "wait=1s&partial=true", "wait=1s&consistency=local"):
+        ask("GET", f"/keys?{query}", 400, "bad_parameter")
     ask("GET", "/keys?limit=0", 400, "bad_parameter")
     ask("GET", "/keys?cursor=no+cursor", 400, "bad_cursor")
     ask("GET", f"/replicas?key={prefix}b&node={node}", 200)
@@ -214,6 +228,13 @@ def backups(ask, node):
     ask("GET", f"{scan}&cursor=1", 400, "bad_cursor")
     ask("GET", "/backup/page?partition=0", 400, "missing_parameter")
     ask("GET", "/backup/page?partition=9999&id=1", 400, "bad_parameter")
+    backup = f"id={ask.port}&prefix=%7Bapi%7D&node={node}"
+    for partition in ask("POST", f"/backup/cut?{backup}", 200).content["unavailable"]:
+        ask("GET", f"/backup/page?{backup}&partition={partition}&pass=0", 200)
+    ask("POST", f"/backup/cut?{backup}", 200)
+    ask("GET", f"/backup/scans?{backup}", 200)
+    ask("DELETE", f"/backup/scans?{backup}", 204)
+    ask("POST", "/backup/cut", 400, "missing_parameter")
     counts = "written=1&present=0&deleted=0&skipped=0&rejected=0"
     ask("POST", f"/backup/report?action=save&outcome=ok&keys=1&bytes=2&prefix=a&node={node}", 204)
     ask("POST", f"/backup/report?action=restore&outcome=failed&mode=keep&partitions=0-3,7&{counts}", 204)

@@ -85,6 +85,18 @@ class MaintenanceTests(BackendCase):
         stored = sum(len(value or b"") for value in self.values.values())
         eventually(lambda: self.cluster.ask("/nodes/worker1")["bytes_on_disk"] >= stored, lambda: stored)
 
+    def test_sqlites_log_is_not_live_data(self):
+        self.start({"type": "sqlite"})
+        self.write()
+        database = self.data("worker1") / "kv.sqlite3"
+
+        def agrees():
+            node = self.cluster.ask("/nodes/worker1")
+            live = node["bytes_on_disk"] - node.get("bytes_reusable", 0)
+            return node["keys"] > 0 and 0 < live <= database.stat().st_blocks * 512 < node["bytes_on_disk"]
+
+        eventually(agrees, lambda: self.cluster.ask("/nodes/worker1"))
+
     def test_the_controllers_directory_keeps_its_state_in_a_conversion(self):
         self.start(LMDB)
         self.write()

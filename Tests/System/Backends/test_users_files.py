@@ -3,6 +3,7 @@
 import itertools
 import os
 import re
+import shutil
 import unittest
 
 from case import BackendCase
@@ -28,29 +29,39 @@ class UsersFileTests(BackendCase):
 
     def test_backups_in_the_controllers_directory_are_named_and_can_be_restored(self):
         self.kv("put", "greeting", "hello")
+        self.assertNotIn("warning", self.kv("snapshot", "save", self.folder / "saved"))
         for day in ("mon", "tue", "wed"):
-            printed = self.kv("snapshot", "save", self.data(CONTROLLER) / day)
-            self.assertRegex(printed, "warning: .* is in the data directory")
-        self.assertNotIn("warning", self.kv("snapshot", "save", self.folder / "thu"))
+            shutil.copy(self.folder / "saved", self.data(CONTROLLER) / day)
         self.restart(CONTROLLER)
         self.assertIn("'mon', 'tue', 'wed'", self.note("The controller ignores"))
         self.kv("del", "greeting")
         self.kv("snapshot", "restore", self.data(CONTROLLER) / "mon")
         self.assertEqual(self.kv("get", "greeting"), "hello")
 
-    def test_output_replaces_only_the_file_that_the_user_owns_and_names(self):
+    def test_no_command_writes_its_output_into_a_data_directory(self):
         self.kv("put", "greeting", "hello")
         data = self.data(self.node)
         eventually((data / "greeting").exists, lambda: self.entries(self.node))
         for name in ("greeting", ".backend-type", ".kv/backend"):
             before = (data / name).read_bytes()
             for command in (("snapshot", "save"), ("export",), ("security", "save")):
-                self.assertIn("part of the stored data", self.kv(*command, "--force", data / name, status=1))
+                self.assertIn("in the data directory", self.kv(*command, "--force", data / name, status=1))
             self.assertEqual((data / name).read_bytes(), before)
-        (data / "nightly.part").write_text("mine")
-        for _ in range(2):
-            self.kv("snapshot", "save", "--force", data / "nightly")
-        self.assertEqual((data / "nightly.part").read_text(), "mine")
+        (self.folder / "inside").symlink_to(data)
+        (data / "outside").symlink_to(self.folder / "other")
+        (self.folder / "other").touch()
+        for command in (
+            "snapshot save --force",
+            "export --force",
+            "security save",
+            "init --force",
+            "del greeting --undo-file",
+            "watch --view greeting --file",
+        ):
+            for file in (data / "new", self.folder / "inside/new", data / "outside"):
+                self.assertIn("in the data directory", self.kv(*command.split(), file, status=1))
+        self.assertFalse((data / "new").exists())
+        self.assertEqual(self.kv("get", "greeting"), "hello")
 
     @unittest.skipUnless(os.geteuid() == 0, "only root can create another user's files")
     def test_another_users_files_stop_neither_writes_nor_a_compaction(self):

@@ -40,10 +40,10 @@ class BackupCase(unittest.TestCase):
         self.binary = executable(build=False)
         self.file = os.path.join(self.folder, "a.kvsnap")
 
-    def cluster(self, nodes=1, partitions=4, backend="lmdb", binary=None, **settings):
+    def cluster(self, nodes=1, partitions=4, backend="lmdb", binary=None, extra=lambda name: {}, **settings):
         folder = tempfile.mkdtemp(dir=self.folder)
         settings |= {"partitions": partitions, "heartbeat_ms": 200}
-        return self.enterContext(Cluster(binary or self.binary, folder, nodes, backend, settings))
+        return self.enterContext(Cluster(binary or self.binary, folder, nodes, backend, settings, extra))
 
     def shell(self, url, script, status=0, **variables):
         """Runs a script with `kv` in its path, and returns its output and error output together."""
@@ -58,12 +58,17 @@ class BackupCase(unittest.TestCase):
         self.assertEqual(done.returncode, status, done.stdout + done.stderr)
         return done.stdout + done.stderr
 
-    def proxy(self, address, after):
-        """The URL of a proxy for GET requests. It calls `after(query)` with each backup page before relaying it."""
+    def proxy(self, address, after, around_cut=lambda: None):
+        """The URL of a proxy for requests without bodies. It calls `after(query)` with each backup page before relaying
+        it, and `around_cut()` before and after each cut."""
 
         class Handler(http.server.BaseHTTPRequestHandler):
             def do_GET(self):
-                status, headers, body = request(address, "GET", self.path)
+                if is_cut := self.path.startswith("/backup/cut?"):
+                    around_cut()
+                status, headers, body = request(address, self.command, self.path)
+                if is_cut:
+                    around_cut()
                 if status == 200 and self.path.startswith("/backup/page?"):
                     after(dict(urllib.parse.parse_qsl(self.path.partition("?")[2])))
                 with contextlib.suppress(ConnectionError):
@@ -72,6 +77,8 @@ class BackupCase(unittest.TestCase):
                         self.send_header(name, value)
                     self.end_headers()
                     self.wfile.write(body)
+
+            do_POST = do_DELETE = do_GET  # noqa: N815
 
         server = self.enterContext(http.server.HTTPServer(("127.0.0.1", 0), Handler))
         threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()

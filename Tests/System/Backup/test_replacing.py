@@ -56,13 +56,16 @@ class KeyTests(ReplaceCase):
         plan = r"create +1 *\noverwrite +3 +a/changed, a/ttl, b/changed\ndelete +2 +a/extra, b/extra\nnone +1"
         self.assert_unchanged(f"{REPLACE} --dry-run a.kvsnap", 0, plan)
         self.assert_unchanged(f"{RESTORE} --replace a.kvsnap", 1, plan + r"(?s:.*)add --yes")
-        self.assert_unchanged(f"{RESTORE} --dry-run - < a.kvsnap", 4, "would skip 3 existing keys")
+        self.assert_unchanged(f"{RESTORE} --keep --dry-run - < a.kvsnap", 4, "would skip 3 existing keys")
+        refusal = r"different +3 .*\nnot in the snapshot +2 +a/extra, b/extra\n(?s:.*)add --replace.* add --keep"
+        self.assert_unchanged(f"{RESTORE} a.kvsnap", 4, refusal)
+        self.assert_unchanged(f"{REPLACE} --keep a.kvsnap", 64, "cannot be combined")
         self.assert_unchanged(f"head -c -1 a.kvsnap | {REPLACE} -", 1, "truncated")
         self.assert_unchanged(f"{REPLACE} node.kvsnap", 1, "snapshot of one node")
         self.assert_unchanged(f"{REPLACE} --prefix b/ part.kvsnap", 1, "only keys with the prefix")
         self.assertEqual(put(self.target, "a/same", "1")[0], counter)
 
-        self.assertEqual(self.kv(f"{REPLACE} --prefix a part.kvsnap"), "4 written, 1 deleted\n")
+        self.assertEqual(self.kv(f"{REPLACE} --prefix a part.kvsnap"), "3 written, 1 deleted\n")
         self.assertEqual(records(self.target), self.saved | {key: changed[key] for key in ("b/changed", "b/extra")})
         self.kv(f"{REPLACE} a.kvsnap")
         self.assertEqual(records(self.target), self.saved)
@@ -70,10 +73,12 @@ class KeyTests(ReplaceCase):
     def test_concurrent_changes_and_lost_ttls_are_reported(self):
         for script in (REPLACE, f"{RESTORE} --overwrite"):
             for action in (lambda: put(self.target, "a/changed"), lambda: self.kv("kv del a/changed")):
+                put(self.target, "a/changed", "wrong")
                 output = self.intercepted(f"{script} a.kvsnap", b"saved", action, 4)
                 self.assertIn("another client changed 1 key during the restore: a/changed;", output)
         put(self.target, "a/ttl")
-        self.assertIn("1 existing key with a different value or TTL: a/ttl;", self.kv(f"{RESTORE} a.kvsnap", 4))
+        output = self.kv(f"{RESTORE} --keep a.kvsnap", 4)
+        self.assertIn("1 existing key with a different value or TTL: a/ttl;", output)
 
     def test_a_put_accepts_any_expiry_time(self):
         def status(query, media_type="text/plain"):
@@ -118,8 +123,26 @@ class RedisTests(ReplaceCase):
             self.assert_restored()
         self.redis.call("FLUSHALL")
         self.kv(f"{RESTORE} --overwrite a.kvsnap", 1)
+        self.assertRegex(self.kv(f"{RESTORE} a.kvsnap", 4), "add --replace\n")
         self.kv(f"{REPLACE} a.kvsnap")
         self.assert_restored()
+
+    def test_a_part_of_a_database_that_cannot_be_restored_is_not_a_backup(self):
+        advice = "save the whole database with --prefix '{redis}'"
+        self.assertIn(advice, self.kv("kv snapshot save --prefix '{redis}0/' part.kvsnap", 1))
+        self.assertIn(advice, self.kv("kv snapshot inspect part.kvsnap", 1))
+        self.kv("kv snapshot save --prefix '{redis}0/text' text.kvsnap")
+        self.kv("kv snapshot save --prefix '{redis}' whole.kvsnap")
+        self.redis.call("FLUSHALL")
+        self.assertIn(advice, self.kv("kv snapshot save --prefix '{redis}0/text' flushed.kvsnap", 1))
+        self.kv(f"{REPLACE} whole.kvsnap")
+        self.assert_restored()
+
+    def test_a_restored_database_does_not_differ_from_its_snapshot(self):
+        self.redis.call("SET", "text", "new")
+        self.assertEqual(self.kv("kv snapshot diff a.kvsnap 2>/dev/null"), "changed\t{redis}0/text\n")
+        self.kv(f"{REPLACE} a.kvsnap")
+        self.assertEqual(self.kv("kv snapshot diff a.kvsnap 2>/dev/null"), "")
 
     def test_a_restore_of_partitions_keeps_newer_writes(self):
         fill(self.target, {"lost": b"saved", "rewritten": b"saved"})
@@ -152,7 +175,14 @@ class RedisTests(ReplaceCase):
         self.assertNotIn("{redis}0/extra", records(self.target), "the deletes precede the writes")
         self.redis.send(["MGET", "text", "extra"])
         self.assertIn("was interrupted", self.kv(f"{RESTORE} --overwrite a.kvsnap", 1))
-        self.assertIn("is being restored", self.kv("kv put plain 1; kv snapshot save half.kvsnap"))
+        self.assertIn("is being restored", self.kv("kv put plain 1; kv snapshot save half.kvsnap", 1))
+        self.kv("cp a.kvsnap good")
+        names = ["a.kvsnap.incomplete", "a.kvsnap.incomplete.2"]
+        for name in names:
+            self.assertIn(f"is saved as {name}\n", self.kv("kv snapshot save --force a.kvsnap", 1))
+        self.assertEqual(self.kv("cmp a.kvsnap good; ls -d a.kvsnap.*").split(), names)
+        for source in ("half.kvsnap", "- < half.kvsnap", *names):
+            self.assertIn("is being restored", self.kv(f"kv snapshot inspect {source}", 1))
         self.kv(f"{REPLACE} a.kvsnap")
         self.assertEqual(self.redis.read(), [b"saved", None])
         self.assertEqual(blocked.read(), ITEMS[-1])
@@ -161,6 +191,7 @@ class RedisTests(ReplaceCase):
         self.assert_restored()
 
     def test_a_database_that_was_changed_over_http_stays_paused(self):
+        self.redis.call("SET", "text", "new")
         output = self.intercepted(f"{REPLACE} a.kvsnap", b"saved", lambda: put(self.target, "{redis}0/text"), 4)
         self.assertIn("incomplete and still returns LOADING", output)
         self.redis.send(["GET", "text"])
@@ -174,8 +205,8 @@ class RedisTests(ReplaceCase):
         self.kv("kv snapshot save c.kvsnap")
         self.start(extra=lambda name: {"limits": {"max_value_bytes": 65_536}} if name == "worker1" else {})
         self.assert_unchanged(f"{RESTORE} c.kvsnap", 1, "Raise limits.max_value_bytes")
-        self.assert_unchanged(f"{RESTORE} --dry-run b.kvsnap", 1, 'would reject "big')
-        output = self.kv(f"{RESTORE} b.kvsnap", 1)
+        self.assert_unchanged(f"{RESTORE} b.kvsnap", 1, 'would reject "big.* --keep')
+        output = self.kv(f"{RESTORE} --keep b.kvsnap", 1)
         self.assertRegex(output, r'cannot restore "big[ -~]+\[2J": .*65536')
         self.assertIn("small", records(self.target))
         self.assert_restored()

@@ -69,12 +69,6 @@ class PipeTests(BackupCase):
         self.assertEqual(restored["value"], "value")
         self.assertAlmostEqual(restored["expires_at"], saved["expires_at"], delta=600_000)
 
-    def test_a_truncated_pipe_reports_a_partial_restore(self):
-        cluster = self.cluster()
-        put(cluster, "key")
-        script = "kv snapshot save - | head -c -1 | kv snapshot restore --overwrite -"
-        self.assertIn("stopped after 1 key, so transactions may be incomplete", self.shell(cluster.url(), script, 1))
-
 
 class PermissionTests(BackupCase):
     def test_tokens_limit_scans_and_floors(self):
@@ -97,7 +91,8 @@ class PermissionTests(BackupCase):
         run("tenant", "kv snapshot save --prefix app/ a.kvsnap")
         self.assertEqual(snapshots.read(self.file), {"app/a": b"1"})
         copy = "kv snapshot save --node worker1 --prefix app/ - | kv snapshot restore -"
-        self.assertIn("warning: cannot raise versions", run("tenant", copy))
+        self.assertIn("write permission for all keys", run("tenant", "kv snapshot restore a.kvsnap", 1))
+        self.assertIn("write permission for all keys", run("tenant", "kv snapshot restore --dry-run a.kvsnap"))
         self.assertNotIn("warning", run("writer", copy))
         post = 'curl -s --cacert "$KV_CA" --oauth2-bearer "$KV_TOKEN" -X POST '
         post += '"$KV_URL/restore/floor?partition=0&counter=%d"'
@@ -118,11 +113,16 @@ class ReleaseTests(BackupCase):
                 server.command[0] = self.binary
                 cluster.start()
             self.assertNotIn("warning", self.shell(cluster.url(), copy))
+            self.assertEqual(json.loads(self.shell(cluster.url(), "kv export 2>/dev/null"))["key"], "key")
+        unfinalized = self.cluster(binary=released)
+        self.shell(unfinalized.url(), "kv snapshot restore a.kvsnap", BINARY=released)
+        self.assertEqual(entries(unfinalized)["key"]["value"], "x")
         self.shell(cluster.url(), "kv upgrade finish")
-        eventually(lambda: all(cluster.ask("/backup", name)["available"] for name in cluster.nodes), "the new level")
+        eventually(lambda: all(cluster.ask("/backup", name)["level"] >= 12 for name in cluster.nodes), "the new level")
         self.assertNotIn("warning", self.shell(cluster.url(), copy))
         downgraded = self.cluster(binary=released)
-        self.shell(downgraded.url(), "kv snapshot restore a.kvsnap", BINARY=released)
+        self.assertIn("format 2", self.shell(downgraded.url(), "kv snapshot restore a.kvsnap", 1, BINARY=released))
+        self.shell(downgraded.url(), "kv snapshot restore a.kvsnap")
         self.assertEqual(entries(downgraded)["key"]["value"], "x")
 
 

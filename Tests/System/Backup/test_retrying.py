@@ -1,8 +1,9 @@
-"""Restores that meet lost responses, delayed requests, other writers and corrupt keys."""
+"""Restores that meet lost responses and corrupt keys. KVTransferTests has the other faults."""
 
+import concurrent.futures
 import pathlib
 
-from fixture import BackupCase, entries, put, version
+from fixture import BackupCase, entries, put
 from harness.http import request
 from harness.interceptor import Interceptor
 from harness.waiting import await_ready
@@ -18,12 +19,12 @@ class RetryTests(BackupCase):
         put(self.target, "key", "saved-value")
         self.shell(self.target.url(), "kv snapshot save a.kvsnap")
 
-    def restore(self, on_first_put, script=OVERWRITE, status=0):
+    def restore(self, on_first_put, status=0):
         """Restores through a proxy that hands the first put to `on_first_put(send)`."""
         hooks = [on_first_put]
         with Interceptor(self.target.http["worker1"]) as proxy:
             proxy.on_write = lambda body, send: hooks.pop()(send) if hooks and body == b"saved-value" else send()
-            output = self.shell(proxy.url, script, status)
+            output = self.shell(proxy.url, OVERWRITE, status)
         self.assertEqual(hooks, [])
         return output
 
@@ -45,24 +46,13 @@ class RetryTests(BackupCase):
 
         await_ready(self.target.servers.values(), find_problem, 120)
 
-    def test_a_retry_keeps_a_value_that_followed_the_lost_response(self):
-        def lose_response(send):
-            send().read()
-            put(self.target, "key", "newer")
-
-        for prepare in (lambda: put(self.target, "key", "old"), self.delete):
-            prepare()
-            output = self.restore(lose_response, f"{OVERWRITE} || echo status $?")
-            self.assertEqual(self.values(), {"key": "newer"})
-            self.assertIn("key; another client changed", output)
-            self.assertIn("status 4", output)
-
     def test_a_retry_keeps_a_deletion_that_followed_the_lost_response(self):
         def lose_response(send):
             send().read()
             self.delete()
 
-        self.restore(lose_response, status=4)
+        put(self.target, "key", "old")
+        self.assertIn("another client changed 1 key", self.restore(lose_response, status=4))
         self.assertEqual(self.values(), {})
 
     def test_a_write_whose_response_is_lost_is_counted(self):
@@ -73,49 +63,29 @@ class RetryTests(BackupCase):
         self.assertEqual(self.restore(lose_response), WRITTEN)
         self.assertEqual(self.values(), {"key": "saved-value"})
 
-    def test_a_delayed_write_is_retried_and_cannot_replace_a_newer_value(self):
-        delayed = []
-        put(self.target, "key", "old")
-        self.assertEqual(self.restore(delayed.append), WRITTEN)
-        self.assertEqual(self.values(), {"key": "saved-value"})
-        put(self.target, "key", "newer")
-        delayed[0]().read()
-        self.assertEqual(self.values(), {"key": "newer"})
-
-    def test_a_new_version_of_the_old_value_is_still_overwritten(self):
-        def lose_request(_):
-            put(self.target, "key", "old")
-
-        put(self.target, "key", "old")
-        self.assertEqual(self.restore(lose_request), WRITTEN)
-        self.assertEqual(self.values(), {"key": "saved-value"})
-
-    def test_a_value_that_precedes_the_write_is_overwritten(self):
-        def write_first(send):
-            put(self.target, "key", "concurrent")
-            return send()
-
-        self.assertEqual(self.restore(write_first), WRITTEN)
-        self.assertEqual(self.values(), {"key": "saved-value"})
-
-    def test_a_key_that_is_deleted_before_the_comparison_is_created(self):
-        def delete_after_conflict(send):
-            response = send()
-            self.delete()
-            return response
-
-        self.assertEqual(self.restore(delete_after_conflict, "kv snapshot restore a.kvsnap"), WRITTEN)
-        self.assertEqual(self.values(), {"key": "saved-value"})
-
-    def test_an_equal_value_gets_a_new_version_and_the_saved_expiry(self):
-        before = put(self.target, "key", "saved-value", ttl=36_000)
-        self.assertEqual(self.shell(self.target.url(), OVERWRITE), WRITTEN)
-        self.assertNotIn("expires_at", entries(self.target)["key"])
-        self.assertEqual(self.shell(self.target.url(), OVERWRITE), WRITTEN)
-        self.assertGreater(version(entries(self.target)["key"]["version"]), before)
-
     def test_a_corrupt_key_is_replaced_by_a_write_that_is_never_retried(self):
         self.corrupt()
         self.assertIn("may still take effect", self.restore(lambda send: None, status=6))
         self.assertEqual(self.shell(self.target.url("worker1"), OVERWRITE), WRITTEN)
         self.assertEqual(self.target.ask("/kv/key")["value"], "saved-value")
+
+
+class QuorumTests(BackupCase):
+    def test_without_a_quorum_every_mode_names_one_partition_and_fails(self):
+        cluster = self.cluster(nodes=3, partitions=16)
+        put(cluster, "a", "saved")
+        url = cluster.url("worker1")
+        self.shell(url, "kv snapshot save a.kvsnap")
+        put(cluster, "a", "new")
+        for name in ("worker2", "worker3"):
+            cluster.servers[name].kill()
+
+        def restore(mode):
+            return self.shell(url, f"kv snapshot restore {mode} a.kvsnap", status=5)
+
+        modes = ["", "--keep", "--overwrite", "--overwrite --key a", "--replace --yes"]
+        with concurrent.futures.ThreadPoolExecutor(len(modes)) as pool:
+            for output in pool.map(restore, modes):
+                self.assertRegex(
+                    output, r"(?m)^waiting for partition (\d+), to compare.*\nkv: cannot read .*(?s:.*)partition \1 "
+                )

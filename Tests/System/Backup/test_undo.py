@@ -12,6 +12,7 @@ import socket
 import subprocess
 import threading
 import time
+import unittest
 
 from fixture import BackupCase, entries, fill, put
 from harness.cluster import Cluster
@@ -52,6 +53,16 @@ class UndoCase(BackupCase):
 
     def write_import(self, lines):
         pathlib.Path(self.folder, "in.jsonl").write_text("".join(json.dumps(line) + "\n" for line in lines))
+
+    def mount(self, name, options):
+        disk = pathlib.Path(self.folder, name)
+        disk.mkdir()
+        try:
+            output(["mount", "-t", "tmpfs", "-o", options, "none", disk])
+        except OSError as error:
+            self.skipTest(str(error))
+        self.addCleanup(output, ["umount", "--lazy", disk])
+        return disk
 
     def intercept(self):
         proxy = self.enterContext(Interceptor(self.store.http["worker1"]))
@@ -104,13 +115,28 @@ class UndoTests(UndoCase):
         self.kv(f"snapshot diff {file}", status=1)
         self.assertRegex(self.kv(f"undo --dry-run {file}"), r"changed since\) +1 +a")
 
+    def test_repeating_an_undo_that_kept_a_key_reverses_no_earlier_command(self):
+        self.use(self.cluster())
+        self.kv("put earlier wanted")
+        self.kv("put a new")
+        put(self.store, "a", "newer")
+        listed = self.kv("undo --list")
+        file, earlier = re.findall(r"\S+\.kvsnap", listed)
+        for argument in (file, file, "", ""):
+            self.kv(f"undo --yes {argument}", status=4)
+            self.assertIn("name its file from `kv undo --list`", self.notes)
+        self.assertEqual((self.kv("undo --list"), self.kv("get earlier")), (listed, "wanted"))
+        self.kv(f"undo --yes {earlier}")
+        self.assertEqual(self.content(), {"a": ("newer", None)})
+
     def test_an_immediate_renewal_is_a_later_change(self):
         self.use(self.cluster())
         self.write_import([{"key": "a", "value": "new", "expires_at": int(time.time() + 1000) * 1000}])
 
-        def renew(_, send):
+        def renew(body, send):
             response = send()
-            put(self.store, "a", "new", ttl=5000)
+            if b'"get"' not in body:
+                put(self.store, "a", "new", ttl=5000)
             return response
 
         self.intercept().on_write = renew
@@ -135,6 +161,105 @@ class UndoTests(UndoCase):
         self.kv(f"undo --yes {self.kv('undo --list').split()[-1]}")
         self.assertEqual(self.content(), {})
 
+    def test_no_command_that_writes_exposes_the_previous_one(self):
+        self.use(self.cluster())
+        self.kv("put n 1")
+        self.kv("snapshot save a.kvsnap")
+        self.kv("put other 1 --undo-file other.kvsnap")
+        self.write_import([{"key": "imported", "value": "1"}])
+        pathlib.Path(self.folder, "txn.json").write_text('{"then": [{"op": "put", "key": "n", "value": "5"}]}')
+        writes = (
+            *("incr n", "ttl n 1000", "ttl n --remove", "txn --put n=2", "txn txn.json", "import in.jsonl"),
+            *("put n 3 --no-undo", "put n 4 --undo-file u.kvsnap", "del absent", "del --prefix absent"),
+            *("snapshot restore --overwrite a.kvsnap", "undo --yes other.kvsnap", "lock l -- true"),
+            *("session s=1 -- true", "in a script"),
+        )
+        for line in writes:
+            self.kv("put good first")
+            self.kv("put good wanted")
+            if line == "in a script":
+                self.shell(self.url, "kv put n 1; kv put n 2", XDG_STATE_HOME=f"{self.folder}/state")
+            else:
+                self.kv(line)
+            self.kv("undo --yes", status=1)
+            self.assertIn("the last write command", self.notes, line)
+            # Stepping back stops there too.
+            self.kv("put good later")
+            self.kv("undo --yes")
+            self.kv("undo --yes", status=1)
+            self.assertEqual(self.kv("get good"), "wanted", line)
+        # The script's two commands share a mark, and the first --undo-file has one too.
+        self.assertEqual(len(list(self.directory.glob("*.unsaved"))), len(writes) + 1)
+        self.kv("put good mistake")
+        for line in ("get n", "ttl n", "txn --get n", "del --all --dry-run", "import --dry-run in.jsonl"):
+            self.kv(line)
+        self.kv("undo --yes")
+        self.assertEqual(self.kv("get good"), "wanted")
+
+    def test_a_full_state_disk_does_not_expose_the_previous_command(self):
+        self.use(self.cluster())
+        for size, inodes in ((2 << 20, 100), (0, 10)):
+            state = self.mount(f"state{size}", f"size=1m,nr_inodes={inodes},mode=700")
+            self.kv("put a wanted", XDG_STATE_HOME=str(state))
+            with contextlib.suppress(OSError):
+                for number in range(inodes):
+                    (state / f"filler{number}").write_bytes(bytes(size))
+            self.kv("put b mistake", typed=b"y\n", XDG_STATE_HOME=str(state))
+            self.assertIn("cannot be undone", self.notes)
+            for filler in state.glob("filler*"):
+                filler.unlink()
+            self.kv("undo --yes", status=1, XDG_STATE_HOME=str(state))
+            self.assertEqual(self.content(), {"a": ("wanted", None), "b": ("mistake", None)})
+            self.kv("del --all --no-undo")
+
+    def test_repeated_and_expiring_keys_do_not_rewrite_the_file(self):
+        self.use(self.cluster())
+        keys = [f"k{number}" for number in range(60)]
+        fill(self.store, dict.fromkeys(keys[:40], b"old"))
+        before, rewrites = self.content(), set()
+        for key in keys[50:]:
+            put(self.store, key, ttl=2)
+        self.write_import({"key": key, "value": value} for value in ("one", "two", "three") for key in keys)
+
+        def observe(body, send):
+            if os.path.exists(self.file):
+                eventually(lambda: all(expiry is None for _, expiry in self.content().values()), "the expiries")
+                # While the file is open, no successor gets its inode number.
+                rewrites.add(os.fstat(self.enterContext(open(self.file, "rb")).fileno()).st_ino)
+            return send()
+
+        proxy = self.intercept()
+        proxy.on_write = observe
+        self.kv(f"import --overwrite in.jsonl --undo-file {self.file}")
+        self.assertEqual((len(rewrites), self.content()), (1, dict.fromkeys(keys, ("three", None))))
+        proxy.on_write = lambda _, send: send()
+        self.kv(f"undo --yes {self.file}")
+        self.assertEqual(self.content(), before)
+
+    def test_an_import_that_is_killed_at_a_repeated_key_is_reversed(self):
+        self.use(self.cluster())
+        self.write_import({"key": "a", "value": value} for value in ("one", "two"))
+        proxy = self.intercept()
+        for arrives in (False, True):
+
+            def kill(_, send, arrives=arrives):
+                if self.content()["a"][0] != "one":
+                    return send()
+                if arrives:
+                    send()
+                return self.process.kill()
+
+            put(self.store, "a", "old")
+            proxy.on_write = kill
+            self.kv("import --overwrite in.jsonl", status=-9)
+            proxy.on_write = lambda _, send: send()
+            file = self.kv("undo --list").split()[-1]
+            self.assertEqual(self.kv(f"snapshot get {file} a"), "old")
+            with open(file, "ab") as torn:
+                torn.write(b"KVSNAP1\n\1")
+            self.kv("undo --yes")
+            self.assertEqual(self.content(), {"a": ("old", None)})
+
     def test_released_results_are_kept(self):
         self.use(self.cluster())
         self.shell(self.url, "kv put a 1", XDG_STATE_HOME=f"{self.folder}/state")
@@ -151,7 +276,7 @@ class UndoTests(UndoCase):
         self.kv("put a 5", status=1)
         self.assertNotIn("undo", self.notes)
 
-    def test_a_failure_to_save_stops_only_a_script(self):
+    def test_a_failure_to_save_stops_a_script_and_asks_a_person(self):
         self.use(self.cluster())
         self.write_import([{"key": "a", "value": "new"}])
         proxy = self.intercept()
@@ -166,13 +291,26 @@ class UndoTests(UndoCase):
                 put(self.store, "a", "old")
                 self.kv(f"{line} --undo-file {directory}/u.kvsnap", status=1)
                 self.assertIn("old", str(self.content()))
-                self.kv(line, XDG_STATE_HOME=f"{directory}/state")
+                self.kv(line, status=1, typed=b"\n", XDG_STATE_HOME=f"{directory}/state")
+                self.assertIn("old", str(self.content()))
+                self.kv(line, typed=b"y\n", XDG_STATE_HOME=f"{directory}/state")
                 self.assertIn("warning: this change cannot be undone", self.notes)
                 self.assertNotIn("old", str(self.content()))
-        self.assertEqual(re.findall(r" (\d+) +kv ", self.kv("undo --list")), ["0"] * 3)
+        self.assertEqual(list(self.directory.glob("*.kvsnap")), [])
         self.shell(self.url, "kv del --all --undo-file u.kvsnap; kv undo --yes u.kvsnap", HOME="")
         self.kv("del a --undo-file u.kvsnap", status=1)
         self.assertEqual(self.content(), {"a": ("new", None)})
+
+    def test_a_command_that_reads_a_pipe_asks_at_its_terminal(self):
+        self.use(self.cluster())
+        environment = inherited() | {"KV_URL": self.url, "XDG_STATE_HOME": "/dev/null/state"}
+        command = ["setsid", "--ctty", "--wait", "sh", "-c", 'printf new | "$0" put a', self.binary]
+        for typed, status, content in ((b"n\n", 1, {}), (b"y\n", 0, {"a": ("new", None)})):
+            ours, theirs = pty.openpty()
+            with open(ours, "wb", buffering=0) as keyboard, open(theirs, "wb") as terminal:
+                keyboard.write(typed)
+                done = subprocess.run(command, env=environment, stdin=terminal, stdout=terminal, stderr=terminal)
+            self.assertEqual((done.returncode, self.content()), (status, content))
 
     def test_old_files_are_deleted(self):
         self.use(self.cluster())
@@ -189,7 +327,57 @@ class UndoTests(UndoCase):
             )
             self.assertTrue((self.directory / "mine.kvsnap").exists())
 
-    def test_a_large_redis_collection_is_deleted_with_a_warning(self):
+    def test_every_command_deletes_expired_files(self):
+        self.directory = pathlib.Path(self.folder, "kv/undo")
+        self.directory.mkdir(parents=True, mode=0o700)
+        now, week = int(time.time() * 1000), 7 * 86_400_000
+        recent = self.directory / f"{now - week + 3_600_000}-1-1.kvsnap"
+        recent.touch()
+        for line in ("version", "--help", "get 2>/dev/null || true"):
+            for suffix in ("kvsnap", "undone.kvsnap", "kvsnap.x.kv-partial", "txn.unsaved"):
+                (self.directory / f"{now - week}-1.{suffix}").touch()
+            # This one is from a time when the clock was ahead.
+            (ahead := self.directory / f"{now + week}-1.kvsnap").touch()
+            os.utime(ahead, ((now - week) / 1000,) * 2)
+            self.shell("", f"kv {line}", XDG_STATE_HOME=self.folder)
+            self.assertEqual(list(self.directory.iterdir()), [recent])
+
+    def test_small_changes_do_not_evict_a_large_one(self):
+        self.use(self.cluster())
+        fill(self.store, {f"orders/{number}": b"paid" for number in range(20)})
+        before = self.content()
+        self.kv("del --prefix orders/")
+        (large,) = self.directory.iterdir()
+        start = int(large.name[:13]) + 1
+        for count, size in ((1000, 2000), (500, 1_000_000)):
+            for number in range(count):
+                with open(self.directory / f"{start + number}-{count}-1.kvsnap", "wb") as file:
+                    file.truncate(size)
+            self.kv("put a 1")
+            self.kv("undo --yes")
+            files = list(self.directory.iterdir())
+            self.assertLessEqual(len(files), 1000)
+            self.assertLess(sum(file.stat().st_size for file in files), 385 << 20)
+        for file in set(files) - {large}:
+            file.unlink()
+        self.kv("undo --yes", status=1)
+        self.assertIn("has no undo file", self.notes)
+        self.kv(f"undo --yes {large}")
+        self.assertEqual(self.content(), before)
+
+    @unittest.skipUnless(os.geteuid() == 0, "only root can create another user's directory")
+    def test_nothing_is_created_in_another_users_home(self):
+        self.use(self.cluster())
+        home = pathlib.Path(self.folder, "home")
+        home.mkdir()
+        os.chown(home, 65534, 65534)
+        for state in ("", f"{home}/state"):
+            self.kv("put a 1", HOME=str(home), XDG_STATE_HOME=state)
+            file = re.search(r"/tmp/kv-undo-0/\S+", self.kv("undo --list", HOME=str(home), XDG_STATE_HOME=state))[0]
+            os.unlink(file)
+            self.assertEqual(list(home.iterdir()), [])
+
+    def test_a_large_redis_collection_is_deleted_after_a_question(self):
         address = free_address()
         listeners = {"worker1": {"redis": [{"listen": host_port(address)}]}}
         self.use(self.enterContext(Cluster(self.binary, self.folder, 1, extra=lambda name: listeners.get(name, {}))))
@@ -202,7 +390,7 @@ class UndoTests(UndoCase):
                 redis.call("RPUSH", "list", *range(3000))
                 self.kv(f"{line} --undo-file u.kvsnap", status=1)
                 self.assertEqual(redis.call("LLEN", "list"), 3000)
-                self.kv(line)
+                self.kv(line, typed=b"y\n")
                 self.assertRegex(self.notes, "cannot be undone: .*Redis")
                 self.assertEqual(redis.call("LLEN", "list"), 0)
             redis.call("RPUSH", "list", *range(3000))
@@ -213,13 +401,7 @@ class UndoTests(UndoCase):
             self.assertEqual(redis.call("EXISTS", "list"), 0)
 
     def test_deletes_work_on_a_full_disk_and_beyond_the_size_limit(self):
-        disk = pathlib.Path(self.folder, "disk")
-        disk.mkdir()
-        try:
-            output(["mount", "-t", "tmpfs", "-o", "size=700m", "none", disk])
-        except OSError as error:
-            self.skipTest(str(error))
-        self.addCleanup(output, ["umount", "--lazy", disk])
+        disk = self.mount("disk", "size=700m")
         self.use(self.enterContext(Cluster(self.binary, disk, 1, settings={"partitions": 4})))
 
         def status_of_put(key, size):
@@ -242,10 +424,10 @@ class UndoTests(UndoCase):
             ("--prefix b", "2\n", "2 keys;"),
             ("--all", "129\n", "128 MiB"),
         ):
-            self.assertEqual(self.kv(f"del {line}"), printed)
+            self.assertEqual(self.kv(f"del {line}", typed=b"y\n"), printed)
             self.assertIn(note, self.notes)
         self.kv("undo --yes", status=1)
-        self.assertIn("`kv del --all` saved nothing", self.notes)
+        self.assertIn("`kv del`, saved nothing", self.notes)
         self.assertEqual(self.content(), {})
 
     def test_many_keys_return_after_a_failover(self):

@@ -1,4 +1,4 @@
-"""One interface for the three clients.
+"""One interface for all clients.
 
 `run(operation, key)` returns the result as text, `failed: ...` if there was no effect, or `unknown: ...`.
 The operations are `incr`, `get`, `ls`, and `watch`, which returns the key of the first change."""
@@ -8,6 +8,7 @@ import subprocess
 import threading
 
 import kvstore
+from harness.drivers import Driver
 from harness.processes import end, inherited, spawn
 from harness.program import executable
 
@@ -56,6 +57,13 @@ class Swift:
             end(self.process)
 
 
+class JavaScript(Driver):
+    """It only uses the given addresses."""
+
+    def __init__(self, urls, timeout, _, environment):
+        super().__init__("javascript", timeout, urls, environment)
+
+
 class CLI:
     def __init__(self, urls, timeout, _, environment):
         self.timeout, self.environment = timeout, inherited() | environment | {"KV_URL": ",".join(urls)}
@@ -73,4 +81,6 @@ class CLI:
         pass
 
 
-DRIVERS = (Swift, Python, CLI)
+STREAMING = (Swift, Python, CLI)
+"""The clients that watch with an event stream."""
+DRIVERS = (*STREAMING, JavaScript)

@@ -1,11 +1,13 @@
 """Scenarios for background tasks. Once faults end, each becomes current, or its owner has been told that it ended."""
 
+import contextlib
 import json
 import os
 import random
 import signal
 import time
 
+import kvstore
 from harness.waiting import eventually
 
 FIRST_SEED = int(os.environ.get("TEST_SEED", "1"))
@@ -116,6 +118,67 @@ def passing_faults_of_commands(trial):
     eventually(lambda: watch.poll() == 1 or has_watched_everything(), "the watch is current or has failed")
     eventually(lambda: trial.get(registration) == "up", "the key is registered again")
     trial.test.assertEqual((follower.poll(), session.poll()), (None, None))
+
+
+def passing_faults_of_waiting_reads(trial):
+    """The client also counts, and holds a lock that a rival without faults takes whenever it can."""
+    rival = trial.enter_context(kvstore.Client(trial.test.cluster.url("worker1"), timeout=60))
+    counts, name = [], trial.key + ".lock"
+
+    def lock():
+        trial.front.disturb = lambda request: None
+        trial.repeat("lock", "ok .*", suffix=".lock 2")
+
+    def rival_acquires():
+        with contextlib.suppress(kvstore.LockTimeout), rival.lock(name, ttl=600, wait=0):
+            trial.test.assertEqual(trial.run("hold", key="0"), "lost", f"seed {FIRST_SEED}: two holders")
+            return True
+        return False
+
+    def lose_increments(others):
+        """Each increment loses its connection, and takes effect at the end. The probe before it passes."""
+
+        def fate(request):
+            if b"increment" in request:
+                trial.front.held.append(request)
+                return "cut"
+            return None if request.startswith(b"GET /livez") else others(request)
+
+        trial.front.disturb = fate
+
+    def each_round(number):
+        is_lost = rival_acquires()
+        trial.put(trial.key + ".followed", str(number))
+        trial.expect("read", rf"ok \S+ {number}|failed: .*", suffix=".followed")
+        if number % 2:
+            lose_increments(trial.front.disturb)
+        counts.append(trial.run("add", ".count 1").split()[0])
+        if is_lost:
+            trial.run("unlock", key="")
+            lock()
+
+    trial.run("view", "/")
+    if trial.client == "javascript":
+        trial.run("follow", ".followed")
+    lock()
+    _, values, write = disturb(trial, each_round)
+    await_state(trial, lambda state: state["view"] == values)
+    if trial.client == "javascript":
+        await_state(trial, lambda state: state["value"] == str(ROUNDS - 1))
+    write("final", "1")
+    await_state(trial, lambda state: state["view"] == values)
+
+    # A holder that is paused while its lock expires must notice that as soon as it continues.
+    trial.run("unlock", key="")
+    lock()
+    trial.signal(signal.SIGSTOP)
+    with rival.lock(name, ttl=600, wait=60):
+        trial.signal(signal.SIGCONT)
+        trial.test.assertEqual(trial.run("hold", key="0"), "lost")
+        trial.front.held = [request for request in trial.front.held if not request.startswith(b"GET")]
+        trial.front.release()
+    count = int(trial.get(trial.key + ".count") or 0)
+    trial.test.assertIn(count - counts.count("ok"), range(counts.count("unknown:") + 1), counts)
 
 
 def slow_consumer(trial):

@@ -26,6 +26,11 @@ _REJECTION = (
 _TLS_HANDSHAKE = b"\x16"
 
 
+def _shut_down(connection):
+    with contextlib.suppress(OSError):
+        connection.shutdown(socket.SHUT_RDWR)
+
+
 class Front(Relay):
     def __init__(self, host, target):
         self.handshake_seconds = self.response_seconds = 0
@@ -58,8 +63,10 @@ class Front(Relay):
         self.plain_connections += await self._first_byte(client) not in (_TLS_HANDSHAKE, b"")
         with contextlib.ExitStack() as stack:
             requests = asyncio.StreamReader()
+            # A transport that is cut during its handshake outlives `client`, and would block its descriptor number.
+            stack.callback(_shut_down, client)
             to_client, _ = await LOOP.connect_accepted_socket(
-                lambda: asyncio.StreamReaderProtocol(requests), client, ssl=self._tls
+                lambda: asyncio.StreamReaderProtocol(requests), client.dup(), ssl=self._tls
             )
             stack.callback(to_client.abort)
             responses, to_node = await asyncio.open_connection(*self.target)

@@ -3,6 +3,7 @@
 Delays are longer than the short deadlines, so that a connection which depends on one call is never completed."""
 
 import dataclasses
+import os
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -15,6 +16,8 @@ SHORT, SLOW = 0.3, 0.6
 BURST = " ".join(sorted("1234" * 50))
 """The results of 200 increments of 50 keys, if none is lost or repeated."""
 FEW_CONNECTIONS = 50
+LIBRARIES = ("swift", "blocking", "asyncio")
+WAITING_READERS = ("go",) if "GO_DRIVER" in os.environ else ("javascript",)
 
 
 @dataclasses.dataclass
@@ -24,7 +27,7 @@ class Scenario:
     slow: str = ""
     """`names` or `handshakes`."""
     host: str = "localhost"
-    clients: tuple[str, ...] = ("swift", "blocking", "asyncio")
+    clients: tuple[str, ...] = LIBRARIES
 
 
 def short_deadlines(trial):
@@ -168,7 +171,7 @@ SCENARIOS = {
     "first_burst": Scenario(first_burst, slow="handshakes"),
     "burst_after_a_cut": Scenario(burst_after_a_cut, slow="names"),
     "retried_burst": Scenario(retried_burst, slow="handshakes"),
-    "idle_period": Scenario(idle_period),
+    "idle_period": Scenario(idle_period, clients=(*LIBRARIES, "javascript")),
     "watch_after_a_cut": Scenario(watch_after_a_cut, slow="handshakes"),
     "replaced_ca": Scenario(replaced_ca, 5),
     "removed_ca": Scenario(removed_ca, SHORT),
@@ -177,6 +180,7 @@ SCENARIOS = {
     "wrong_host_name": Scenario(wrong_host_name, SHORT, host="127.0.0.2"),
     "passing_faults": Scenario(followers.passing_faults, 2),
     "passing_faults_of_commands": Scenario(followers.passing_faults_of_commands, clients=("cli",)),
+    "passing_faults_of_waiting_reads": Scenario(followers.passing_faults_of_waiting_reads, 1, clients=WAITING_READERS),
     "slow_consumer": Scenario(followers.slow_consumer),
     "slow_renewals": Scenario(followers.slow_renewals),
 }

@@ -1,4 +1,4 @@
-"""Every row of SCENARIOS runs against the Swift client and both Python clients, or the CLI, each in its own process."""
+"""Every row of SCENARIOS runs against the clients that it names, each in its own process."""
 
 import contextlib
 import pathlib
@@ -12,6 +12,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 from front import Front
 from harness.cluster import Cluster
+from harness.drivers import CLIENTS, driver_command
 from harness.ports import LOOPBACK
 from harness.processes import end, inherited, spawn
 from harness.program import ROOT, executable
@@ -22,6 +23,8 @@ HERE = pathlib.Path(__file__).parent
 
 
 def command(client, timeout, url):
+    if client in CLIENTS:
+        return driver_command(client, timeout, [url])
     if client == "swift":
         return [str(pathlib.Path(executable(build=False)).with_name("kv-client-driver")), str(timeout), "given", url]
     return [sys.executable, str(HERE / "python_driver.py"), client, str(timeout), url]
@@ -32,6 +35,7 @@ class Trial(contextlib.ExitStack):
 
     def start(self, test, name, client):
         scenario, self.test, self.key = SCENARIOS[name], test, f"{name}.{client}"
+        self.client = client
         self.directory = directory = test.directory / self.key
         directory.mkdir()
         self.old_ca, self.new_ca = ((test.security[each] / "ca.crt").read_text() for each in ("old", "new"))
@@ -45,7 +49,8 @@ class Trial(contextlib.ExitStack):
             slow_names.touch()
         paths = {
             "KV_CA": self.ca,
-            "SSL_CERT_FILE": test.security["new"] / "ca.crt",
+            "NODE_EXTRA_CA_CERTS": self.ca,
+            "SSL_CERT_FILE": self.ca if client == "go" else test.security["new"] / "ca.crt",
             "LD_PRELOAD": test.directory / "slow_names.so",
             "SLOW_NAMES": slow_names,
             "HUNG_NAMES": self.hung_names,
@@ -69,9 +74,9 @@ class Trial(contextlib.ExitStack):
         for process in self._processes:
             process.send_signal(number)
 
-    def run(self, operation, suffix=""):
-        """`suffix` extends the key, and may add an argument after a space."""
-        print(operation, self.key + suffix, file=self._process.stdin, flush=True)
+    def run(self, operation, suffix="", key=None):
+        """`suffix` extends the key, and may add an argument after a space. `key` replaces it."""
+        print(operation, self.key + suffix if key is None else key, file=self._process.stdin, flush=True)
         if not select.select([self._process.stdout], [], [], 2 * PATIENCE)[0]:
             raise TimeoutError(f"{operation} does not return")
         return self._process.stdout.readline().strip()

@@ -9,7 +9,7 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 from urllib.parse import quote
 
-from drivers import CLI, DRIVERS, background
+from drivers import CLI, DRIVERS, JavaScript, background
 from harness.cluster import Cluster
 from harness.http import request
 from harness.ports import host_port
@@ -132,7 +132,9 @@ class ScenarioTests(unittest.TestCase):
             self.assertRegex(client.run("incr", "route" + key), r"^\d+$")
             return self.relays[name].writes > before
 
-        if not isinstance(client, CLI):
+        if isinstance(client, JavaScript):
+            arrives()
+        elif not isinstance(client, CLI):
             eventually(arrives, f"a write arrives at {name}", 60)
 
     def check(self, client, key, scenario):

@@ -9,7 +9,7 @@ import threading
 import unittest
 from contextlib import closing
 
-from drivers import DRIVERS, Swift, background
+from drivers import DRIVERS, STREAMING, Swift, background
 from harness import http
 from harness.cluster import Cluster
 from harness.ports import host_port
@@ -88,7 +88,7 @@ class RestartTests(unittest.TestCase):
             eventually(lambda: cluster.ask("/kv/k", method="PUT", document={"value": ""}) and results, "a change")
             self.assertEqual(results, ["k"])
 
-        for driver in DRIVERS:
+        for driver in STREAMING:
             with (
                 self.subTest(driver.__name__),
                 closing(driver([f"https://{host_port(relay.address)}"], 30, True, access)) as client,

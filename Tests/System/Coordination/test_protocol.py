@@ -1,8 +1,11 @@
 """The same scenarios for both implementations. `kv lock` uses the Swift client."""
 
+import contextlib
 import json
 import os
+import random
 import signal
+import sqlite3
 from unittest import mock
 
 import kvstore
@@ -202,6 +205,22 @@ class PythonTests(Scenarios, LockCase):
 
     def test_tokens_compare_numerically(self):
         self.assertLess(kvstore.FencingToken.parse("2.3.9"), kvstore.FencingToken.parse("2.3.10"))
+
+    def test_fixed_width_tokens_sort_numerically_in_sql(self):
+        draw = random.Random(1)
+        numbers = [0, 2**63, 2**64 - 1, *(10**digits - less for digits in range(1, 20) for less in (0, 1))]
+        tokens = [kvstore.FencingToken(*draw.choices(numbers, k=3)) for _ in range(5_000)]
+        with contextlib.closing(sqlite3.connect(":memory:")) as database:
+            database.execute("CREATE TABLE tokens (dotted TEXT, fixed CHAR(60))")
+            database.executemany("INSERT INTO tokens VALUES (?, ?)", [(str(each), each.fixed_width) for each in tokens])
+            for collation in ("BINARY", "NOCASE", "RTRIM"):
+                rows = database.execute(f"SELECT dotted FROM tokens ORDER BY fixed COLLATE {collation}")
+                self.assertEqual([kvstore.FencingToken.parse(dotted) for (dotted,) in rows], sorted(tokens))
+
+    def test_the_cli_has_the_same_fixed_width_token(self):
+        dotted, fixed = self.line(self.cli("echo $KV_FENCING_TOKEN $KV_FENCING_TOKEN_FIXED_WIDTH")).split()
+        self.assertEqual(fixed, kvstore.FencingToken.parse(dotted).fixed_width)
+        self.assertEqual(fixed, "".join(part.zfill(20) for part in dotted.split(".")))
 
 
 class FailoverTests(LockCase):

@@ -16,6 +16,7 @@ from harness.ports import free_address, host_port
 from harness.processes import inherited
 from harness.program import executable
 from harness.redis_servers import RedisCluster, ReferenceRedis
+from harness.waiting import eventually
 
 LIMIT = 1 << 20
 BINARY = b"\xff\x00%\r\n\x1b"
@@ -237,7 +238,7 @@ class RedisImportTests(unittest.TestCase):
         self.assertEqual(self.target.call("XPENDING", "jobs", BINARY)[0], 598)
         self.assertIn("0 written, 2 already present", self.load("--overwrite"))
 
-    def test_a_source_that_rejects_xinfo_gives_the_entries(self):
+    def test_a_stream_is_not_imported_without_its_groups(self):
         self.fill([("XADD", "stream", 1, "a", "b"), ("XGROUP", "CREATE", "stream", "group", 0)])
         self.fill([("XGROUP", "CREATE", "empty", "group", 0, "MKSTREAM")])
 
@@ -245,10 +246,52 @@ class RedisImportTests(unittest.TestCase):
             return resp.Error("ERR unknown command") if command[0] == b"XINFO" else forward(*command)
 
         with proxy(self.redis.address, reject_xinfo) as address:
-            report = self.load(source=url(address))
-        self.assertIn('warning: "stream": consumer groups are not imported: the source rejects XINFO', report)
-        self.assertIn('warning: "empty": an empty stream is not imported', report)
-        self.assertEqual(set(contents(self.target)), {b"stream"})
+            report = self.load(source=url(address), status=1)
+        for key in ("stream", "empty"):
+            self.assertIn(f'cannot import "{key}": its consumer groups cannot be read', report)
+        self.assertEqual(contents(self.target), {})
+
+    def test_hash_fields_with_a_ttl_are_rejected(self):
+        self.fill([("SET", "a", "1"), ("SELECT", 1), ("HSET", "hash", "a", "1")])
+
+        def newer_server(command, forward):
+            keyspace = b"db0:keys=1,expires=0,avg_ttl=0,subexpiry=0\r\ndb1:keys=1,expires=0,avg_ttl=0,subexpiry=10\r\n"
+            return keyspace if command[0] == b"INFO" else forward(*command)
+
+        with proxy(self.redis.address, newer_server) as address:
+            self.assertIn("hash fields with a TTL", self.load(source=url(address), status=1))
+            self.assertEqual(contents(self.target), {})
+            self.assertIn("1 written", self.load(source=url(address, path="/0")))
+
+    def start_redis_cluster(self):
+        """Two masters with a password, and a connection to each."""
+        masters = []
+        for slots in ((0, 8191), (8192, 16383)):
+            folder, bus = self.enterContext(tempfile.TemporaryDirectory()), free_address()[1]
+            server = self.enterContext(ReferenceRedis(folder, "--cluster-enabled", "yes", "--cluster-port", str(bus)))
+            connection = self.enterContext(resp.Connection(server.address))
+            self.assertEqual(connection.call("CLUSTER", "ADDSLOTSRANGE", *slots), "OK")
+            self.assertEqual(connection.call("CONFIG", "SET", "requirepass", "secret"), "OK")
+            masters.append((server.address, connection))
+        masters[0][1].call("CLUSTER", "MEET", *server.address, bus)
+        eventually(lambda: all(b"cluster_state:ok" in one.call("CLUSTER", "INFO") for _, one in masters), "a cluster")
+        return masters
+
+    def test_a_redis_cluster_is_imported_only_as_a_whole(self):
+        (first, low), (second, high) = self.start_redis_cluster()
+        self.assertEqual([low.call("SET", "b", "1"), high.call("RPUSH", "a", "2")], ["OK", 1])
+        source = url(first, ":secret@")
+        self.assertIn("exactly these sources", self.load(url(first), source=source, status=1))
+        self.assertIn("one by one", self.load(url(self.redis.address), status=1))
+        advised = self.load(source=source, status=1).split("`")[1].split()
+        advised[0] = advised[0].replace("//", "//:secret@")
+        low.call("CLUSTER", "SETSLOT", 1, "MIGRATING", high.call("CLUSTER", "MYID"))
+        self.assertIn("moving slots", self.load(*advised[1:], source=advised[0], status=1))
+        self.assertEqual(contents(self.target), {})
+        low.call("CLUSTER", "SETSLOT", 1, "STABLE")
+        self.assertIn("2 written", self.load(url(second), source=source))
+        self.assertIn("2 already present", self.load(*advised[1:], source=advised[0]))
+        self.assertEqual(contents(self.target), contents(low) | contents(high))
 
     def test_other_types_are_reported(self):
         self.fill([("SET", "json", "{}")])
@@ -362,7 +405,8 @@ class RedisImportTests(unittest.TestCase):
             self.load(source=url(address, "reader:s3cret@"), status=1),
             self.load(source=url(free_address(), ":s3cret@"), status=1),
             self.load(source=url(address, ":s3cret@", "/x"), status=64),
-            self.load(url(address, ":s3cret@"), status=64),
+            self.load("--lease-ttl", url(address, ":s3cret@"), status=64),
+            self.load(url(address, ":s3cret@"), status=1),
             self.kv(url(address, ":s3cret@", scheme="reddis"), status=1),
         ]
         self.assertIn("password or token is wrong", reports[0])

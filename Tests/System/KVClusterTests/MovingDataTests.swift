@@ -114,7 +114,7 @@ import Testing
         (other.backends, other.partitions, other.name) = (["sqlite", "sqlite", "lmdb"], 4, "other")
         try await Cluster.with(other) { cluster in
             #expect(try await cluster.command("put", "key-1", "another value").status == 0)
-            let kept = try await cluster.command("snapshot", "restore", path)
+            let kept = try await cluster.command("snapshot", "restore", "--keep", path)
             #expect(kept.status == 4 && kept.errors.contains("key-1;"), "\(kept.errors)")
             #expect(kept.errors.contains("97 written"), "\(kept.errors)")
             #expect(try await cluster.command("get", "key-1").output == "another value")

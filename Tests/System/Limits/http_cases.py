@@ -206,6 +206,9 @@ TRIVIAL = {
     "POST /upgrade/finish": ("/upgrade/finish", 200),
     "GET /policy/plan": ("/policy/plan?replicas=1", 200),
     "POST /backup/report": ("/backup/report?action=save&outcome=ok", 200),
+    "POST /backup/cut": ("/backup/cut?id=1", 200),
+    "GET /backup/scans": ("/backup/scans?id=1", 200),
+    "DELETE /backup/scans": ("/backup/scans?id=1", 200),
     "POST /restore/floor": ("/restore/floor?partition=0&counter=1", 200),
     # These are meant to move leaders or change the cluster, so they get requests that have no effect.
     "DELETE /nodes/{name}": ("/nodes/nobody", 404),

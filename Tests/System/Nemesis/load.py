@@ -85,7 +85,7 @@ class _Worker:
             if self.rng.random() < 0.05:
                 target = self.rng.choice(sorted(self.load.targets))
             operation = self.next_operation(target)
-            answered, odd = perform(self.connection(target), operation, self.language)
+            answered, odd = self.perform(target, operation)
             self.lines.append(operation)
             if odd is not None:
                 self.load.oddities.append((operation.start, f"{target}: {odd}; {operation.line()}"))
@@ -95,6 +95,9 @@ class _Worker:
             self.load.stopping.wait(self.rng.random() * 2 * self.load.pause)
         for connection in self.connections.values():
             connection.close()
+
+    def perform(self, target, operation):
+        return perform(self.connection(target), operation, self.language)
 
     def connection(self, target):
         if target not in self.connections:

@@ -110,7 +110,9 @@ class FallibleOperator(Operator):
                 else None
             )
 
-        if advises_restore() and super()._kv(shlex.split("snapshot save --force newest.kvsnap")) is not None:
+        if advises_restore():
+            # The save fails because of the loss, but keeps its file.
+            super()._kv(shlex.split("snapshot save --force newest.kvsnap"))
             super()._kv([*self.chance.choice([restore, restore[:2]]), "newest.kvsnap"])
             time.sleep(1)
             if advises_restore() is False:

@@ -276,8 +276,9 @@ class MistakeTests(Case):
         kv("snapshot save before.kvsnap")
         self.stop("worker2")
         lost = re.search(r"--partitions (\S+)", self.recover("controller"))[1]
-        self.assertIn("warning: this snapshot lacks", kv("snapshot save after.kvsnap"))
-        self.assertIn("lost partitions", kv("snapshot inspect after.kvsnap"))
+        self.assertIn("lacks the keys", kv("snapshot save after.kvsnap", status=1))
+        self.assertIn("lost partitions", kv("snapshot inspect after.kvsnap", status=1))
+        self.assertIn("lacks the keys", kv("export after.jsonl", status=1))
         self.assertIn("after their loss", kv(f"snapshot restore --partitions {lost} after.kvsnap", status=1))
         self.assertIn("after their loss", kv("snapshot restore after.kvsnap"))
         eventually(lambda: "snapshot.restore_end" in kv("events"), "the audit record")
@@ -286,6 +287,8 @@ class MistakeTests(Case):
         kv(f"snapshot restore --partitions {lost} before.kvsnap")
         self.await_status("controller", lambda health: "lost" not in health)
         self.assertEqual(kv("count"), "16")
+        kv("snapshot save --force after.kvsnap")
+        kv("export --force after.jsonl")
 
     def test_a_replaced_node_keeps_its_settings_without_any_option(self):
         self.start(configured=THREE[:2])
@@ -485,7 +488,7 @@ class RestoreTests(Case):
             return self.status_of_put(f"junk/{next(numbers)}", 900_000) == 507
 
         eventually(lambda: all(is_full() for _ in range(200)), "a full disk")
-        self.assertIn("Enlarge the disks or delete keys", self.kv("snapshot restore good.kvsnap", status=5))
+        self.assertIn("Enlarge the disks or delete keys", self.kv("snapshot restore --keep good.kvsnap", status=5))
         self.assertIn("junk/", self.kv("snapshot restore --replace --dry-run good.kvsnap"))
         self.kv("snapshot restore --replace --yes good.kvsnap")
         self.assertEqual(self.kv("list -o raw"), "kept")

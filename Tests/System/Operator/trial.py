@@ -125,8 +125,12 @@ class Trial:
 
     def _check(self) -> None:
         def content():
+            health = self.machines.health(self.operator.endpoints)
+            has_loss = isinstance(health, dict) and "lost" in health
             done = self.machines.kv(["export"], self.operator.endpoints)
-            return done.returncode == 0 and [json.loads(line) for line in done.stdout.splitlines()] + [{}]
+            # After a loss, the export has all remaining keys, but must fail so that it does not pass for a backup.
+            is_whole = "a recovery has lost" in done.stderr if has_loss else done.returncode == 0
+            return is_whole and [json.loads(line) for line in done.stdout.splitlines()] + [{}]
 
         def partition_of(key):
             return get_json((self.machines.all[self.operator.endpoints[0]].host, CONTROL_PORT), f"/map?key={key}", 30)[

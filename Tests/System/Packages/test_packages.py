@@ -1,4 +1,4 @@
-"""Builds the Debian package, the tarball and the Python package, and checks them in temporary directories.
+"""Builds the Debian package, the tarball and the clients' packages, and checks them in temporary directories.
 
 Nothing is installed on the machine. Requires the tools from `make package-dependencies`.
 """
@@ -17,6 +17,7 @@ import unittest
 ROOT = pathlib.Path(__file__).resolve().parents[3]
 PACKAGING = ROOT / "Sources/Packaging"
 CLIENT = "Sources/Clients/Python"
+JAVASCRIPT = "Sources/Clients/JavaScript"
 PYTHON = ROOT / ".build/python/bin/python"
 KV = pathlib.Path(os.environ["KV_EXECUTABLE"]).resolve()
 # kv rejects unknown KV_ variables, and a commit hook's GIT_ variables would redirect git to the real repository.
@@ -45,6 +46,18 @@ class PackageCase(unittest.TestCase):
     def setUp(self):
         self.directory = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory(prefix="kv-packages-")))
         self.version = run(PACKAGING / "version", KV)
+
+    def repository_url(self):
+        """Commits the working copy to a new repository, so that uncommitted changes are tested too."""
+        copy = self.directory / "repository"
+        for client in (CLIENT, JAVASCRIPT):
+            shutil.copytree(ROOT / client, copy / client, symlinks=True)
+        for name in ("pyproject.toml", "package.json", "README.md", "LICENSE", ".gitignore"):
+            shutil.copy(ROOT / name, copy)
+        git = ("git", "-c", "user.name=test", "-c", "user.email=test@localhost", "-c", "commit.gpgsign=false")
+        for arguments in (["init"], ["add", "."], ["commit", "--message", "Add the client"]):
+            run(*git, *arguments, cwd=copy)
+        return f"git+{copy.as_uri()}"
 
 
 class ServerTests(PackageCase):
@@ -128,6 +141,30 @@ class ServerTests(PackageCase):
         self.check_tree(self.directory / archive.name.removesuffix(".tar.gz"), "/usr/local", "LICENSE")
 
 
+class JavaScriptTests(PackageCase):
+    def npm(self, *arguments, cwd):
+        run("npm", *arguments, "--offline", "--no-audit", "--cache", self.directory / "cache", cwd=cwd)
+
+    def install(self, source, name):
+        """Installs the package in a new project, uses it there, and returns the contents of its files."""
+        project = self.directory / name
+        project.mkdir()
+        (project / "package.json").write_text("{}")
+        self.npm("install", source, cwd=project)
+        program = "import { Client } from 'kvstore'; console.log(typeof new Client('127.0.0.1:1').get)"
+        self.assertEqual(run("node", "--input-type=module", "--eval", program, cwd=project), "function")
+        package = project / "node_modules/kvstore"
+        return {str(path.relative_to(package)): path.read_bytes() for path in package.rglob("*") if path.is_file()}
+
+    def test_tarball_and_git_url_install_the_same_typed_package(self):
+        self.npm("pack", "--pack-destination", self.directory, cwd=ROOT)
+        files = self.install(self.directory / f"kvstore-{self.version}.tgz", "tarball")
+        self.assertEqual({name for name in files if JAVASCRIPT not in name}, {"LICENSE", "README.md", "package.json"})
+        self.assertEqual(self.install(self.repository_url(), "git"), files)
+        usage = shutil.copy(ROOT / "Tests/System/Packages/usage.mts", self.directory / "git")
+        run("tsc", "--strict", "--noEmit", "--target", "es2022", "--module", "node16", usage)
+
+
 class PythonTests(PackageCase):
     def pip(self, command, *arguments):
         run(PYTHON, "-m", "pip", command, "--no-index", "--no-build-isolation", "--no-cache-dir", *arguments)
@@ -138,17 +175,6 @@ class PythonTests(PackageCase):
         self.pip("install", "--no-compile", "--target", target, source)
         files = [path for path in target.rglob("*") if path.name not in ("RECORD", "direct_url.json")]
         return {str(path.relative_to(target)): path.read_bytes() for path in files if path.is_file()}
-
-    def repository_url(self):
-        """Commits the working copy to a new repository, so that uncommitted changes are tested too."""
-        copy = self.directory / "repository"
-        shutil.copytree(ROOT / CLIENT, copy / CLIENT, symlinks=True)
-        for name in ("pyproject.toml", "LICENSE", ".gitignore"):
-            shutil.copy(ROOT / name, copy)
-        git = ("git", "-c", "user.name=test", "-c", "user.email=test@localhost", "-c", "commit.gpgsign=false")
-        for arguments in (["init"], ["add", "."], ["commit", "--message", "Add the client"]):
-            run(*git, *arguments, cwd=copy)
-        return f"git+{copy.as_uri()}"
 
     def test_wheel_and_git_urls_install_the_same_typed_package(self):
         self.pip("wheel", "--wheel-dir", self.directory, ROOT / CLIENT)

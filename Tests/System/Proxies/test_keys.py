@@ -82,9 +82,9 @@ class KeyTests(unittest.TestCase):
 
     def test_a_proxy_does_not_change_the_key(self):
         for number, name in enumerate(proxies.NAMES):
-            with proxies.proxy(name, self.cluster.http["controller"]) as url:
+            with proxies.proxy(name, self.cluster.http["controller"], keeps_host=name != "apache2") as url:
                 keys = proxies.awkward_keys(SEED + number, 60)
-                self.check(python, url, keys)
+                self.check(python, url + proxies.PATHS[number % 2], keys)
                 for path in proxies.PATHS:
                     self.check(swift, url + path, keys)
                 self.check(cli, f"{url}/store", proxies.awkward_keys(SEED + number, 4))

@@ -323,7 +323,7 @@ class ArgumentTests(unittest.TestCase):
                 lambda: mock.client(0),
                 lambda: kvstore.Client([]),
                 lambda: kvstore.Client("127.0.0.1"),
-                lambda: kvstore.Client("http://127.0.0.1:8000/kv"),
+                lambda: kvstore.Client("http://127.0.0.1:8000/store?a=b"),
                 lambda: kvstore.Client("127.0.0.1:70000"),
             ):
                 with self.assertRaises(Invalid):

@@ -1,5 +1,6 @@
 """Views under rejections, forks and concurrent changes, and the watches that feed them."""
 
+import asyncio
 import json
 import os
 import threading
@@ -7,7 +8,7 @@ import unittest
 
 from harness.suite import shared_cluster
 from harness.waiting import eventually
-from kvstore import Client, Delete, NotThisStore, Put, Refused, Reset
+from kvstore import AsyncClient, Client, Delete, NotThisStore, Put, Refused, Reset
 from scripted import Mock, answer, problem
 from test_streams import event, stream
 
@@ -61,6 +62,17 @@ class ClusterTests(unittest.TestCase):
             self.store.put("forked/a", b"new")
             self.assertEqual(os.waitpid(child, 0)[1], 0)
             eventually(lambda: view["forked/a"].value == b"new", "the parent follows")
+
+    def test_a_view_whose_task_does_not_run_is_not_current(self):
+        async def block_the_loop():
+            async with AsyncClient(shared_cluster().url(), timeout=60) as store, store.view("blocked/") as view:
+                self.store.put("blocked/a", b"")
+                eventually(lambda: not view.is_current, "the view is not current")
+                while not view.is_current:
+                    await view.wait_changed(view.revision, 0.01)
+                self.assertIn("blocked/a", view)
+
+        asyncio.run(asyncio.wait_for(block_the_loop(), 120))
 
     def test_a_copy_has_one_state(self):
         def replace_keys():

@@ -1,6 +1,7 @@
 """The end of a certificate's access, CA replacement, token backups and the audit trail."""
 
 import hashlib
+import json
 import pathlib
 import shutil
 import subprocess
@@ -9,7 +10,7 @@ import time
 from harness import certificates
 from harness.case import Case
 from harness.embedded import EmbeddedCluster
-from harness.http import SECURITY, request
+from harness.http import SECURITY, Connection, request
 from harness.joining import join
 
 
@@ -132,7 +133,7 @@ class Administration(Case):
         self.assertRegex(self.kv("snapshot", "inspect", "all.kvsnap"), "tokens +2 valid, 1 revoked")
         self.use(app)
         self.kv("snapshot", "save", "keys.kvsnap")
-        self.assertNotIn("tokens", self.kv("snapshot", "inspect", "keys.kvsnap"))
+        self.assertRegex(self.kv("snapshot", "inspect", "keys.kvsnap"), "tokens +0 valid, 1 revoked")
 
         cluster.kill()
         shutil.rmtree(self.folder / "data")
@@ -141,6 +142,7 @@ class Administration(Case):
         cluster.start()
         restore = ("snapshot", "restore", str(self.folder / "all.kvsnap"), "--timeout", "60s")
         self.kv("snapshot", "restore", "keys.kvsnap", "--tokens", fails="has no tokens")
+        self.kv("snapshot", "restore", "keys.kvsnap", "--timeout", "60s", fails="revokes every admin token")
         self.assertIn("add app, root; revoke admin", self.kv(*restore, "--dry-run"))
         self.kv(*restore, "--no-tokens")
         self.kv(*restore, "--prefix", "k")
@@ -167,7 +169,16 @@ class Administration(Case):
         self.await_token(twins[1], True)
         self.assertIn(f"{hashlib.sha256(first.encode()).hexdigest()[:16]} (KV_TOKEN)", self.kv("security", "list"))
         self.kv("security", "remove", "admin", "--id", "0" * 16, fails="has this ID")
+        connection = Connection(self.cluster.http["worker1"])
+        self.addCleanup(connection.close)
+
+        def statuses(*sent):
+            return [connection.ask("GET", "/kv/absent", {"Authorization": f"Bearer {token}"})[0] for token in sent]
+
+        wrong = twins[1][:-1] + "3"
+        self.assertEqual(statuses(twins[1], twins[1], wrong, twins[0], twins[0]), [404, 404, 401, 404, 404])
         self.kv("security", "remove", "admin", "--id", hashes[0][:16], "--timeout", "60s")
+        self.assertEqual(statuses(twins[0], twins[1]), [401, 404])
         self.assertEqual([self.status(token, "worker1") for token in (first, *twins)], [200, 401, 200])
         self.cluster.command("security", "remove", "admin", "--id", hashes[1][:16])
         self.await_token(twins[1], False)
@@ -183,7 +194,7 @@ class Administration(Case):
         self.kv("del", "key")
         self.kv("snapshot", "restore", "saved.kvsnap", "--no-tokens")
         self.kv("put", "key", "changed")
-        self.kv("snapshot", "restore", "saved.kvsnap", "--no-tokens", fails="skipped 1 existing key")
+        self.kv("snapshot", "restore", "saved.kvsnap", "--no-tokens", "--keep", fails="skipped 1 existing key")
         self.kv("del", "--prefix", "k", "--dry-run")
         headers = {"Authorization": f"Bearer {secret}", "X-KV-Client": "10.0.0.1:1"}
         for address, call, action, target in (
@@ -231,13 +242,40 @@ class Administration(Case):
         )
         self.until(lambda: "snapshot.restore by the token limited" in self.kv("events"), "the restore without a floor")
 
-    def test_a_restore_that_fails_reports_the_keys_that_it_wrote(self):
+    def test_a_restore_with_a_prefix_token_changes_nothing(self):
         self.start(nodes=1, secure=True)
-        for key in ("a1", "a2", "b"):
-            self.kv("put", key, "value")
-        self.kv("snapshot", "save", "saved.kvsnap")
-        self.kv("del", "--prefix", "a")
+        self.kv("put", "a1", "value")
+        self.kv("snapshot", "save", "--prefix", "a", "saved.kvsnap")
+        self.kv("del", "a1")
         self.use(self.kv("security", "add", "limited", "--permissions", "write", "--prefix", "a", "--timeout", "60s"))
-        self.kv("snapshot", "restore", "saved.kvsnap", fails="restricted to keys")
-        self.assertEqual(self.kv("count", "a"), "2")
-        self.until(lambda: "(outcome interrupted): mode=keep written=2 " in self.kv("events"), "the end of the restore")
+        self.kv("snapshot", "restore", "saved.kvsnap", fails="write permission for all keys")
+        self.assertEqual(self.kv("count", "a"), "0")
+
+    def test_an_import_names_the_key_that_its_token_may_not_write(self):
+        self.start(nodes=1, secure=True)
+        lines = (json.dumps({"key": key, "value": ""}) for key in ("a1", "b1", "a2"))
+        (self.folder / "keys.jsonl").write_text("\n".join(lines))
+        self.use(self.kv("security", "add", "limited", "--permissions", "write", "--prefix", "a", "--timeout", "60s"))
+        self.kv("import", str(self.folder / "keys.jsonl"), fails='the import stopped at "b1"')
+
+    def test_the_snapshot_of_a_read_only_token_keeps_a_token_revoked(self):
+        cluster = self.start(nodes=1, secure=True)
+        admin = self.environment["KV_TOKEN"]
+        leaked, writer = (cluster.command("security", "add", name, "--permissions", "write").strip() for name in "ab")
+        first = (self.security / "tokens.json").read_text()
+        self.await_token(writer, True)
+        self.until(lambda: "b" in self.kv("security", "list").split(), "the controller to adopt the file's tokens")
+        self.kv("security", "remove", "a", "--timeout", "60s")
+        self.use(self.kv("security", "add", "backup", "--timeout", "60s"))
+        self.kv("snapshot", "save", "nightly.kvsnap")
+
+        cluster.kill()
+        shutil.rmtree(self.folder / "data")
+        (self.security / "tokens.json").write_text(first)
+        self.use(admin)
+        cluster.start()
+        self.use(writer)
+        self.kv("snapshot", "restore", "nightly.kvsnap", fails="Use an admin token")
+        self.use(admin)
+        self.kv("snapshot", "restore", "nightly.kvsnap", "--timeout", "60s")
+        self.assertEqual([self.status(token, "worker1") for token in (leaked, writer)], [401, 200])

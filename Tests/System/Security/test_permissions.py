@@ -19,6 +19,11 @@ KEYS = [
     ("GET /backup", "reader writer jobs"),
     ("GET /backup/page?partition=0&id=1&prefix=jobs/", "reader writer jobs"),
     ("GET /backup/page?partition=0&id=1", "reader writer"),
+    *(
+        row
+        for route in ("POST /backup/cut", "GET /backup/scans", "DELETE /backup/scans")
+        for row in ((f"{route}?id=1&prefix=jobs/", "reader writer jobs"), (f"{route}?id=1", "reader writer"))
+    ),
     ("POST /backup/report?action=save&outcome=ok", "reader writer jobs"),
     ("POST /backup/report?action=restore&outcome=ok&mode=keep", "writer jobs"),
     ("POST /restore/floor?partition=0&counter=1", "writer"),

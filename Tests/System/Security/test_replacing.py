@@ -67,6 +67,11 @@ class ReplacingTests(Case):
         self.assertEqual(self.scope(token), ("read", "other/"))
         self.assertIn("2 valid tokens", self.shell("kv security save t && kv security restore <(cat t)")[1])
 
+    def test_concurrent_edits_of_the_file_keep_every_token(self):
+        self.start(nodes=1, secure=True)
+        tokens, _ = self.shell("for n in $(seq 8); do kv security add t$n --config cluster.json & done; wait")
+        self.assertEqual([self.scope(token)[0] for token in tokens.split()], ["read"] * 8)
+
     def test_a_token_is_revoked_only_after_its_replacement_is_delivered(self):
         self.start(nodes=1, secure=True)
         first, force = self.environment["KV_TOKEN"], "add admin --permissions admin --force"

@@ -149,6 +149,15 @@ class Disks(Case):
         self.assertIn("worker2: ok, connected to 2 of 2 peers", done.stderr)
 
 
+class Clocks(Case):
+    def test_the_controllers_timeouts_do_not_depend_on_the_wall_clock(self):
+        cluster = self.make()
+        for name in cluster.nodes:
+            (self.directory / name).write_bytes(struct.pack("=qqq", 0, 0, -3_600))
+        self.start(cluster).await_active()
+        self.assertEqual(cluster.ask("/health")["verdict"], "ok")
+
+
 class Text(Case):
     def test_a_controller_that_has_just_started_promises_no_margin_and_shows_no_empty_node(self):
         cluster = self.start(self.make())

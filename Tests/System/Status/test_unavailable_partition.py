@@ -35,8 +35,9 @@ OTHER_ROUTES = {
     *(f"{method} /ttl/{{key}}" for method in ("GET", "PUT", "DELETE")),
     *("POST /kv/{key}/increment", "POST /txn", "GET /replicas", "GET /backup/page", "POST /restore/floor"),
     *("GET /backup", "POST /backup/report", "GET /watch"),
+    *("POST /backup/cut", "GET /backup/scans", "DELETE /backup/scans"),
 }
-"""The routes that use at most one partition, and the watch, which has no end."""
+"""The routes that use at most one partition or are steps of a save, and the watch, which has no end."""
 
 COMMANDS = {
     "ls": ["k/", "k/ --values -o json", "k/ --match 1", "k/ --limit 1", "absent"],
@@ -163,4 +164,6 @@ class UnavailableTests(Case):
             with self.subTest(line):
                 self.assertIn(result.returncode, (1, 5, 6), result.stderr)
                 self.assertRegex(result.stderr, "partition|in time|timed out")
+                if line[0].startswith(("export", "snapshot save")):
+                    self.assertRegex(result.stderr, r"partition \d+ is unavailable: it has no reachable leader")
         self.assertEqual(list(self.directory.glob("new.*")), [])

@@ -5,6 +5,7 @@ import json
 import time
 from urllib.parse import quote
 
+from cdp import BrowserError
 from harness.http import Rejected
 
 
@@ -124,9 +125,30 @@ class Page:
             self.browser.call("Network.emulateNetworkConditions", latency=0, **link)
             self.browser.call("Network.disable")
 
+    def rows(self):
+        """The names in the tree, indented by their depth. A selected key that has been deleted is left out."""
+        return self.browser.run(
+            "[...document.querySelectorAll('.tree tr:not([data-absent=true]) a')]"
+            ".map((a) => ' '.repeat(a.closest('tr').ariaLevel - 1) + a.textContent)"
+        )
+
+    def see_rows(self, names):
+        try:
+            self.browser.until(lambda: self.rows() == names)
+        except BrowserError as error:
+            raise BrowserError(f"{error}: {self.rows()} instead of {names}") from None
+
+    def selected(self):
+        return self.text(".tree [aria-selected=true] a")
+
     def press(self, name, code=0, text=""):
         self.browser.key(name, code, text)
 
 
 def key_view(key):
     return "#/key/" + quote(key, safe="")
+
+
+def row(name):
+    """The selector of the tree's row for a key or a directory."""
+    return f".tree tr:has(a[title={json.dumps(name)}])"

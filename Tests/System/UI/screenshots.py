@@ -52,13 +52,15 @@ def take(page, folder):
     if load.poll() is not None:
         raise OSError(f"the load generator exited with status {load.returncode}")
 
+    page.put_all([f"config/{name}" for name in ("flags/beta", "flags/search", "limits", "mail", "shipping")])
+    page.put_all(f"orders/{number}" for number in range(1200))
     page.open_key("config/checkout")
     page.fill("value", json.dumps({"currency": "EUR", "timeout_ms": 3000, "methods": ["card", "invoice"]}))
     page.click("#save")
     page.see(".sentence", "on 3 of 3 replicas")
     if not page.shows(".trace"):
         print("warning: the write returned no per-replica times, so key.png has no Last write panel")
-    page.wait("document.getAnimations().length === 0")
+    page.see("#total", "keys in total")
     save(page, os.path.join(folder, "key.png"))
 
     page.go("#/")

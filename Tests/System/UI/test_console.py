@@ -4,6 +4,7 @@ import unittest
 
 import test_access
 import test_backends
+import test_client
 import test_editing
 import test_embedded
 import test_failures
@@ -23,6 +24,7 @@ MODULES = (
     test_editing,
     test_model,
     test_listing,
+    test_client,
     test_proxies,
     test_backends,
     test_redis,

@@ -25,7 +25,8 @@ def test_an_empty_or_invalid_expiry_is_not_saved(page):
     for seconds in ("", "0", "-5", "1e30"):
         page.fill("seconds", seconds)
         page.click("#save")
-        assert page.browser.run("document.activeElement.id === 'seconds' && !document.querySelector(':disabled')")
+        assert page.browser.run("document.activeElement.id") == "seconds"
+        assert not page.browser.run("!!document.querySelector('.key-pane :disabled')")
     page.click("[data-view=nodes]")
     page.answer_dialog("#dialog-cancel")
     assert page.get(key) == before

@@ -12,7 +12,7 @@ def test_a_read_from_a_dead_node_fails_instead_of_using_another(page):
     page.cluster.servers[dead].kill()
     page.see("#detail", f"{dead} is down")
     page.see("main h1", "All keys are available.")
-    page.see("#advice", f"--name {dead}    # on the machine of {dead}")
+    page.see("#next", f"--name {dead}    # on the machine of {dead}")
     page.see("#health", "Degraded")
     page.see(".policy", "no node failure")
     page.see(".chart-labels", f"{dead} down")
@@ -42,6 +42,14 @@ def test_an_outage_is_shown_in_every_view_and_reported_afterwards(page):
     for name in dead:
         page.cluster.servers[name].kill()
     page.see("main h1", "of 64 partitions are unavailable.")
+    page.see("#detail", f"Too few replicas work, because {dead[0]} and {dead[1]} are down.")
+    page.see("#next", f"--name {dead[0]}")
+    assert not page.shows("#advice, #notes")
+    page.click("#more summary")
+    page.see("#advice", "kv recover")
+    page.see("#notes", "Re-replication is paused.")
+    # The two remaining nodes already hold every partition that has a quorum.
+    assert not page.shows("#acknowledge")
     page.see(".incidents", "partitions unavailable")
     for view in ("#/nodes", f"#/nodes/{survivor}", "#/events", "#/all/"):
         page.go(view)

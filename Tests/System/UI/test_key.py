@@ -39,8 +39,9 @@ def test_every_member_is_shown_with_what_it_holds(page):
     place = page.fetch("/map?key=" + quote(key, safe=""))
     page.wait(f"document.querySelectorAll('.members li').length === {len(place['replicas'])}")
     page.wait("[...document.querySelectorAll('.members li')].every(card => card.innerText.includes('up to date'))")
-    assert page.texts(".member-who a") == sorted(place["replicas"])
+    assert page.texts(".members strong") == sorted(place["replicas"])
     assert f"{place['leader']}\nleader" in page.text(".members").replace("\n\n", "\n"), page.text(".members")
+    assert not page.shows(".members button")
 
 
 def test_a_node_that_is_no_member_is_not_said_to_lack_the_key(page):
@@ -82,16 +83,21 @@ def test_theirs_can_be_taken(page):
     assert page.get(key)["value"] == "theirs again"
 
 
-def test_a_change_by_others_is_told_and_not_forced(page):
+def test_the_value_follows_changes_but_never_replaces_unsaved_text(page):
     key = page.sample()
     page.open_key(key)
+    page.click(".value-place .choice button:last-child")
+    page.browser.run("document.getElementById('edit').focus()")
     page.put(key, "newer")
-    page.see(".answer", "Changed just now")
-    assert "newer" not in page.text(".value")
-    page.click("#show-new")
-    page.see(".value", "newer")
-    page.click("#follow")
+    page.see(".value[data-form=Hex]", "newer")
+    assert page.browser.run("document.activeElement.id") == "edit"
+    page.click("#edit")
+    page.fill("value", "mine")
     page.put(key, "newest")
+    page.see(".answer", "Changed just now")
+    assert page.browser.run("document.getElementById('value').value") == "mine"
+    page.click("#cancel")
+    page.answer_dialog("#dialog-confirm")
     page.see(".value", "newest")
 
 
@@ -135,8 +141,8 @@ def test_an_expiry_counts_down_and_ends(page):
     first = page.text(".sentence-row p + p")
     page.browser.until(lambda: page.text(".sentence-row p + p") != first)
     # Advancing the page's clock avoids a race between a short TTL and loading the page.
-    page.fetch("/kv/" + quote(key, safe=""), "DELETE")
     page.browser.run("{ const now = Date.now; Date.now = () => now() + 200_000; }")
+    page.fetch("/kv/" + quote(key, safe=""), "DELETE")
     page.see(".sentence", "This key expired at")
     page.wait("!document.querySelector('.value')")
     assert "soon gone" not in page.text("main")
@@ -149,8 +155,8 @@ def test_deletion_asks_first_and_spares_what_changed(page):
     page.wait("document.getElementById('dialog').open")
     page.click("#dialog-cancel")
     assert page.get(key)
-    page.put(key, "changed since")
     page.click("#delete")
+    page.put(key, "changed since")
     page.click("#dialog-confirm")
     page.see(".answer + .answer", "Not deleted")
     page.open_key(key)
@@ -192,6 +198,10 @@ def test_large_numbers_stay_as_they_are(page):
     page.open_key(key)
     wanted = '{\n  "id": 12345678901234567890,\n  "tags": [\n    "a, b",\n    {}\n  ]\n}'
     assert page.texts(".value") == [wanted], page.texts(".value")
+    colours = [page.texts(f".json-{kind}") for kind in ("name", "literal", "string")]
+    assert colours == [['"id"', '"tags"'], ["12345678901234567890"], ['"a, b"']], colours
+    page.put(key, json.dumps([HOSTILE_VALUE]))
+    page.see(".json-string", json.dumps(HOSTILE_VALUE))
 
 
 def test_a_token_that_may_only_read_is_offered_nothing_else(page):
@@ -244,6 +254,7 @@ def test_the_key_view_reads_from_every_node_and_replica(page):
         page.see("#served-by", node)
     page.see(".sentence", "on 3 of 3 replicas")
     for node in page.replicas(key):
+        page.click(f".members [data-key={node}] summary")
         page.click(f".members [data-key={node}] button")
         page.see(".below h2", f"Local value on {node}")
         page.see(".below .value", "for worker4")

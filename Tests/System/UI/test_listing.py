@@ -4,6 +4,7 @@ import os
 from urllib.parse import quote
 
 from harness.processes import output
+from page import key_view, row
 
 
 def test_folders_list_all_keys_and_filter(page):
@@ -29,13 +30,11 @@ def test_all_keys_are_listed_flat_and_counted(page):
     page.put_all(keys)
     page.open()
     page.click("#list-all")
-    page.see("#total", "At least")
     page.fill("filter", page.prefix)
     page.see(".keys tbody a", keys[0])
     page.click("#more")
     page.see("#shown", "the first 400 keys")
     assert page.texts(".keys tbody a") == keys[:400]
-    page.click("#total button")
     page.see("#total", "3,050 keys in total.")
     page.click("#grouped")
     page.see("#shown", "Showing 1 prefix.")
@@ -108,6 +107,8 @@ def test_keys_are_grouped_by_colons(page):
     page.click("#colon")
     page.see("#shown", "1 prefix and 1 key")
     page.click(".prefix a")
+    page.see_rows([page.prefix + "session:", " 1:", " 2", page.prefix + "users/1"])
+    page.click(".prefix .enter")
     page.see("main h1", "session:")
     page.browser.until(lambda: page.texts(".keys tbody a") == ["1:", "2"])
 
@@ -117,21 +118,21 @@ def test_a_search_can_be_stopped_and_back_returns_to_the_same_row(page):
     page.open("#/all/" + page.prefix)
     with page.slow_link(60_000):
         page.fill("match", "*/??7?/n*")
-        page.see("#progress", "Searching")
+        page.see("#total", "Searching")
         page.click("#stop")
         page.see("#stop", "Continue")
     page.click("#stop")
-    page.see("#progress", "1,200 keys searched")
+    page.see("#total", "1,200 keys searched")
     page.see("#shown", "Showing 120 keys")
     page.see(".keys .preview", "x")
     assert page.browser.run("document.getElementById('delete-prefix').disabled")
-    # Only the visible rows have their previews. A different height would move the rows below them.
+    # Only the visible rows have their previews, and the tree finds those rows by their common height.
     heights = page.browser.run("[...document.querySelector('.keys tbody').rows].map((row) => row.offsetHeight)")
-    assert len(set(heights[1:-1])) == 1, heights
-    row = "document.querySelector('.keys tbody').rows[{}].querySelector('a')"
+    assert len(set(heights)) == 1, heights
+    element = "document.querySelector('.keys tbody').rows[{}]"
     for index in (100, 300):
-        page.browser.run(f"{row.format(index)}.focus()")
-        place = "[document.activeElement.textContent, Math.round(document.activeElement.getBoundingClientRect().top)]"
+        page.browser.run(f"{element.format(index)}.focus()")
+        place = "[document.activeElement.dataset.key, Math.round(document.activeElement.getBoundingClientRect().top)]"
         before = page.browser.run(place)
         page.press("Enter", 13, "\r")
         page.wait("document.querySelector('.value')")
@@ -142,3 +143,131 @@ def test_a_search_can_be_stopped_and_back_returns_to_the_same_row(page):
             page.see("#shown", "the first 200 keys")
             page.click("#more")
             page.see("#shown", "the first 400 keys")
+
+
+def test_the_arrow_keys_move_through_the_tree_and_the_value_follows(page):
+    page.put_all(page.prefix + name for name in ("a/1", "a/2", "a/deep/x", "b"))
+    page.open("#/keys/" + page.prefix)
+    page.see(row(page.prefix + "a/"), "3 keys")
+    page.see("#total", "4 keys in total.")
+    page.browser.run("document.getElementById('match').focus()")
+    page.press("ArrowDown", 40)
+    page.press("ArrowRight", 39)
+    page.see_rows(["a/", " 1", " 2", " deep/", "b"])
+    page.press("ArrowRight", 39)
+    page.press("Enter", 13, "\r")
+    page.see("main h1", "a/1")
+    page.press("ArrowDown", 40)
+    page.see("main h1", "a/2")
+    assert page.box(".tree")["right"] < page.box(".key-pane")["left"]
+    page.press("ArrowLeft", 37)
+    page.press("ArrowLeft", 37)
+    page.see_rows(["a/", "b"])
+    assert page.selected() == "a/"
+    page.browser.size(390, 800)
+    page.wait("!document.querySelector('.tree').checkVisibility()")
+    page.click("#close-key")
+    page.see(".tree", "a/")
+    assert not page.shows(".key-pane")
+
+
+def test_a_later_page_follows_changes_and_keeps_the_selection(page):
+    names = [f"{number:03}" for number in range(0, 900, 2)]
+    page.put_all(page.prefix + name for name in names)
+    page.open("#/keys/" + page.prefix)
+    page.click("#more")
+    page.click(row(page.prefix + "700"))
+    page.see(".value", "x")
+    page.put(page.prefix + "701", "new")
+    page.fetch("/kv/" + page.prefix + "700", "DELETE")
+    page.see_rows([name.replace("700", "701") for name in names[:400]])
+    page.see(".sentence", "This key does not exist.")
+    assert page.selected() == "700" and page.browser.run("document.activeElement.dataset.absent") == "true"
+    page.open(key_view(page.prefix + "898"))
+    page.browser.until(lambda: page.selected() == "898")
+    page.click(".earlier button")
+    page.see(row(page.prefix + "000"), "000")
+
+
+def test_a_new_key_is_selected_and_counted(page):
+    page.put(page.prefix + "a/1", "x")
+    page.open("#/keys/" + page.prefix)
+    page.see(".count", "1 key")
+    page.see("#total", "1 key in total.")
+    page.go(key_view(page.prefix + "a/2"))
+    page.fill("value", "x")
+    page.click("#save")
+    page.see(".tree [aria-selected=true] a", "2")
+    page.see(".count", "2 keys")
+    page.see("#total", "2 keys in total.")
+
+
+def test_a_directory_is_counted_again_when_it_is_opened(page):
+    page.put(page.prefix + "a/1", "x")
+    page.open("#/keys/" + page.prefix)
+    page.see(".count", "1 key")
+    page.put(page.prefix + "a/2", "x")
+    page.click(row(page.prefix + "a/"))
+    page.see(".count", "2 keys")
+    page.see("#total", "2 keys in total.")
+
+
+def test_counts_can_be_stopped(page):
+    page.put_all(page.prefix + name for name in ("a/1", "a/2"))
+    page.open()
+    page.browser.run("""{
+        const fetchNow = window.fetchNow = fetch;
+        const held = (signal) => new Promise((_, fail) => signal.addEventListener("abort", () => fail(signal.reason)));
+        window.fetch = (url, init) => (String(url).includes("/count") ? held(init.signal) : fetchNow(url, init));
+    }""")
+    page.go("#/keys/" + page.prefix)
+    page.see_rows(["a/"])
+    page.see("#total", "Counting")
+    page.click("#stop")
+    page.see("#stop", "Count all")
+    assert page.texts(".count") == [""]
+    page.browser.run("void (window.fetch = window.fetchNow)")
+    page.click("#stop")
+    page.see(".count", "2 keys")
+
+
+def test_several_keys_are_deleted_and_restored_unless_they_change(page):
+    keys = [page.prefix + name for name in "abcd"]
+    page.put_all(keys)
+    page.put(keys[0], "AP8Q", encoding="base64", ttl=3600)
+    first = page.get(keys[0])
+    page.open("#/keys/" + page.prefix)
+    for key in keys[:3]:
+        page.click(row(key) + " input")
+    page.click("#delete-selected")
+    page.see("#dialog-title", "Delete 3 keys?")
+    page.put(keys[1], "changed")
+    page.answer_dialog("#dialog-confirm")
+    page.see("#deleted", "Deleted 2 keys")
+    page.see("#deleted", f"Skipped {keys[1]}")
+    page.see_rows(["b", "d"])
+    page.put(keys[2], "recreated")
+    page.click("#undo-selected")
+    page.see("#deleted", "Restored 1 key")
+    assert page.get(keys[0]) | {"version": ""} == first | {"version": ""}
+    assert [page.get(key)["value"] for key in keys[1:]] == ["changed", "recreated", "x"]
+
+
+def test_seven_windows_follow_one_key(page):
+    key, browser = page.sample(), page.browser
+    sessions, windows = [browser.session], []
+    page.open_key(key)
+    try:
+        for _ in range(6):
+            windows.append(browser.open_window())
+            sessions.append(browser.session)
+            page.open_key(key)
+        page.put(key, "seen by all")
+        page.put(key + "2", "x")
+        for browser.session in sessions:
+            page.see(".value", "seen by all")
+            page.see(row(key + "2"), "plain2")
+    finally:
+        browser.session = sessions[0]
+        for window in windows:
+            browser.call("Target.closeTarget", session=False, targetId=window)

@@ -1,9 +1,13 @@
-"""Seeded edits over a slow link, with a second writer. KV_TEST_CONSOLE_SEEDS sets the number of seeds."""
+"""Seeded edits over a slow link, in the tree, with a second writer and a node that fails.
+
+KV_TEST_CONSOLE_SEEDS sets the number of seeds."""
 
 import os
 import random
+import tempfile
 
-from page import key_view
+from harness.cluster import Cluster
+from page import Page, key_view, row
 
 STEPS = 25
 
@@ -14,7 +18,7 @@ class Session:
     def __init__(self, page, seed):
         self.page, self.random, self.model, self.count = page, random.Random(seed), {}, 0
         self.prefix = f"{page.prefix}{seed}/"
-        self.keys = [self.prefix + name for name in ("a", "/b", "c d")]
+        self.keys = [self.prefix + name for name in ("a", "/b", "c d", "e/f")]
 
     def new_value(self):
         self.count += 1
@@ -48,6 +52,9 @@ class Session:
         if expiry == "after":
             page.choose("expiry", "after")
         has_conflict = self.interfere(key)
+        if has_conflict:
+            page.see(".answer", "just now")
+            assert page.browser.run("document.getElementById('value').value") == value
         before = self.model.get(key)
         page.click("#save")
         if has_conflict:
@@ -66,8 +73,8 @@ class Session:
         return self.undo(key, before)
 
     def delete(self, key):
-        before, has_conflict = self.model[key], self.interfere(key)
         self.page.click("#delete")
+        before, has_conflict = self.model[key], self.interfere(key)
         self.page.answer_dialog("#dialog-confirm")
         if has_conflict:
             return self.page.see("main", "Not deleted")
@@ -99,21 +106,87 @@ class Session:
         self.set(key, None)
         return self.page.see("main h1", target)
 
-    def step(self):
-        key = self.random.choice(self.keys)
-        self.page.go("#/events")
-        self.page.go(key_view(key))
-        self.page.wait("document.querySelector('#edit, #value')")
-        self.random.choice((self.edit, self.edit, self.delete, self.copy) if key in self.model else (self.edit,))(key)
+    def watch(self, key):
+        """The second writer changes the open key and its neighbours. The tree and the value follow."""
+        page, directory = self.page, key[: key.rindex("/") + 1]
+        page.browser.until(lambda: page.selected() == key[len(directory) :])
+        for name in self.keys * 2:
+            self.interfere(name)
+        names = [name[len(directory) :] for name in self.model if name.startswith(directory)]
+        below = {"".join(name.partition("/")[:2]) for name in names}
+        indent = " " * directory[len(self.prefix) :].count("/")
+        wanted = [indent + name for name in sorted(below)]
+        page.browser.until(lambda: [name for name in page.rows() if name.startswith(" ") == bool(indent)] == wanted)
+        if key in self.model:
+            page.browser.until(lambda: page.texts(".value") == [self.model[key][0]])
+        else:
+            page.see(".sentence", "This key does not exist.")
+        assert page.selected() == key[len(directory) :]
+
+    def delete_ticked(self, _):
+        """Deletes every key at the top of the tree."""
+        page, before = self.page, dict(self.model)
+        ticked = [key for key in self.model if "/" not in key[len(self.prefix) :]]
+        if not ticked:
+            return
+        for key in ticked:
+            page.click(row(key) + " input")
+        page.click("#delete-selected")
+        page.see("#dialog-title", f"Delete {len(ticked)} key")
+        deleted = [key for key in ticked if not self.interfere(key)]
+        page.answer_dialog("#dialog-confirm")
+        page.see("#deleted", f"Deleted {len(deleted)} key")
+        for key in deleted:
+            self.set(key, None)
+        assert self.stored() == self.model
+        if deleted:
+            restored = [key for key in deleted if not self.interfere(key)]
+            page.click("#undo-selected")
+            page.see("#deleted", f"Restored {len(restored)} key")
+            for key in restored:
+                self.set(key, before[key])
+
+    def open(self, key):
+        """Clicks through the tree to a key that exists, and otherwise opens its address."""
+        page = self.page
+        page.go("#/events")
+        page.go("#/keys/" + self.prefix)
+        if key in self.model:
+            if "/" in key[len(self.prefix) :]:
+                page.click(row(key[: key.rindex("/") + 1]))
+            page.click(row(key))
+        else:
+            page.go(key_view(key))
+        page.wait("document.querySelector('#edit, #value')")
+
+    def fail_leader(self, key):
+        """Kills the leader of the open key while the console waits for changes."""
+        cluster = self.page.cluster
+        leader = self.page.fetch("/map?key=" + key_view(key)[6:])["leader"]
+        cluster.servers[leader].kill()
+        self.page.browser.until(lambda: self.page.fetch(f"/nodes/{leader}")["state"] == "down")
+
+    def step(self, fails):
+        key = self.random.choice(sorted(self.model) if fails and self.model else self.keys)
+        self.open(key)
+        if fails:
+            self.fail_leader(key)
+        actions = (self.edit, self.delete, self.copy, self.watch, self.delete_ticked)
+        (self.edit if key not in self.model else self.watch if fails else self.random.choice(actions))(key)
         assert self.stored() == self.model, (self.stored(), self.model)
 
 
 def test_edits_agree_with_a_model(page):
-    page.open()
     first = int(os.environ.get("TEST_SEED", "1"))
-    with page.slow_link(30):
+    # In the shared cluster, the failure would appear in the events and charts that other tests read.
+    folder, settings = tempfile.mkdtemp(dir=page.cluster.folder), {"partitions": 8, "fail_after_ms": 5000}
+    with Cluster(page.cluster.executable, folder, settings=settings) as cluster, page.slow_link(30):
+        page = Page(page.browser, cluster)
+        page.open()
         for seed in range(first, first + int(os.environ.get("KV_TEST_CONSOLE_SEEDS", "1"))):
             print(f"seed {seed}")
+            cluster.start()
             session = Session(page, seed)
-            for _ in range(STEPS):
-                session.step()
+            for step in range(STEPS):
+                session.step(fails=step == STEPS * 2 // 3)
+        page.browser.call("Page.navigate", url="about:blank")

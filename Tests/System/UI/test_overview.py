@@ -61,26 +61,43 @@ def test_the_overview_overwrites_only_a_value_that_it_has_shown(page):
     assert (page.get(key)["value"], page.get(key)["expires_at"]) == ("merged", theirs["expires_at"])
 
 
-def test_health_reasons_are_selected_by_code(page):
-    health = {
-        "reasons": ["A", "B", "C", "D"],
-        "reason_codes": ["under_replicated", "node_down", "node_degraded", "a_future_code"],
-        "reason_nodes": [None, "worker2", "worker1", None],
-        "conditions": [
-            {"node": "worker1", "code": "disk_stalled", "message": "E"},
-            {"node": "worker1", "code": "isolated", "message": "F"},
-        ],
-        "notes": [],
+def test_the_cause_is_selected_by_code_and_severity(page):
+    findings = [
+        {"code": "under_replicated", "severity": "warning", "message": "A"},
+        {"code": "node_down", "node": "worker2", "severity": "warning", "message": "B"},
+        {"code": "node_degraded", "node": "worker1", "severity": "warning", "message": "C"},
+        {"code": "a_future_code", "severity": "error", "message": "D"},
+    ]
+    conditions = [
+        {"node": "worker1", "code": "disk_stalled", "message": "E"},
+        {"node": "worker1", "code": "isolated", "message": "F"},
+    ]
+    released = {
+        name: [finding.get(field) for finding in findings]
+        for name, field in (("reasons", "message"), ("reason_codes", "code"), ("reason_nodes", "node"))
     }
     page.open()
-    notes = page.browser.run(
-        f"""Promise.all([import("./live.js"), import("./sentence.js")]).then(([{{ cluster }}, {{ sentence }}]) => {{
-          Object.assign(cluster.health, {json.dumps(health)});
-          cluster.nodes[0].reason_codes = ["disk_stalled", "isolated"];
-          return sentence().notes;
-        }})"""
-    )
-    assert notes == ["C.", "D.", "worker1: F."], notes
+    for health, wanted in (({"findings": findings}, "D. C."), ({"findings": None} | released, "C. D.")):
+        said = page.browser.run(
+            f"""Promise.all([import("./live.js"), import("./sentence.js")]).then(([{{ cluster }}, {{ sentence }}]) => {{
+              Object.assign(cluster.health, {json.dumps(health | {"conditions": conditions, "notes": []})});
+              cluster.nodes[0].reason_codes = ["disk_stalled", "isolated"];
+              return [sentence().detail, ...sentence().notes];
+            }})"""
+        )
+        assert said == [*wanted.split(), "worker1: F."], said
+
+
+def test_an_outage_has_its_start_length_and_share_whatever_its_message(page):
+    outage = {"code": "no_quorum", "partitions": 16, "share": 0.25, "started_at": 1772359200000, "message": ""}
+    made = [
+        outage | {"id": 1, "kind": "alarm_raised", "time": "2026-03-01T11:00:00Z", "unreadable": 0},
+        outage | {"id": 2, "kind": "alarm_cleared", "time": "2026-03-01T11:00:00Z", "duration_ms": 35_000},
+    ]
+    page.open()
+    (line,) = page.browser.run(f"import('./incidents.js').then((m) => m.incidents({json.dumps(made)}))")
+    assert line["day"] == "2026-03-01T10:00:00.000Z", line
+    assert line["parts"] == ["16 partitions without writes for 35 s", "25% of the keys"], line
 
 
 def test_the_policy_and_what_it_survives_are_shown(page):

@@ -14,7 +14,9 @@ def check_internal_records(page, redis):
     """They are hidden and protected, and the Redis view follows the root to the keys."""
     page.open("#/keys/")
     page.see("#total", "3 keys in total.")
+    assert page.text("#total") == "3 keys in total."
     assert page.texts(".keys tbody a") == ["{jobs}0/"]
+    page.see("#views", "Redis")
     page.open("#/all/")
     page.see("#shown", "Showing 3 keys.")
     for prefix, reason in (("{jobs}!p/", "internal records"), ("{jobs}0/", "large Redis"), ("{", "Delete that first")):
@@ -44,6 +46,9 @@ def check_internal_records(page, redis):
     page.answer_dialog("#dialog-confirm")
     page.see("#deleted", "Deleted 5 keys")
     assert page.fetch("/count")["count"] == 0
+    page.open()
+    assert page.browser.run("import('./internals.js').then((m) => m.knownDatabases(''))") == []
+    assert not page.shows("#to-redis")
 
 
 def test_redis_collections_show_their_type_count_and_first_elements(page):
@@ -68,6 +73,7 @@ def test_redis_collections_show_their_type_count_and_first_elements(page):
         page.see(".value", "Showing the first 20.")
         assert page.texts(".redis td") == jobs[:20]
         assert not page.shows("#edit, #delete")
+        page.click(".members summary")
         page.click(".members li button")
         page.see(".below .value", "job 19")
 

@@ -96,13 +96,15 @@ import Testing
             .replacing(#/<meta [^>]*>/#, with: "")
         let parser = XMLParser(data: Data(xml.utf8))
         #expect(parser.parse(), "\(String(describing: parser.parserError)) at line \(parser.lineNumber)")
-        #expect(!html.contains("<script") && !html.contains("http"))
+        let withoutNamespace = html.replacing(#"xmlns="http://www.w3.org/2000/svg""#, with: "")
+        #expect(!html.contains("<script") && !withoutNamespace.contains("http"))
         #expect(!html.contains("<b>"))
         for size in [16, 1024] {
             for mix in BenchMix.allCases { #expect(html.contains("<h3>\(mix.rawValue), values of \(size) bytes</h3>")) }
         }
-        // For each size and mix: two plots, and a table with a row for each contender and number of writers.
-        #expect(html.components(separatedBy: "<svg").count - 1 == 2 * 6 * 2)
+        // Each size and mix has a chart and a table, with two bars and a row per contender and number of writers.
+        #expect(html.components(separatedBy: "<svg").count - 1 == 2 * 6)
+        #expect(html.matches(of: #/<rect class="(best|rest)"/#).count == 2 * report.rows.count)
         #expect(html.components(separatedBy: "<td>engine</td>").count - 1 == report.cells.count)
     }
 

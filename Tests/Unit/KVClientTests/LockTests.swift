@@ -26,6 +26,13 @@ import Testing
         #expect(server.requests.count == 2)
     }
 
+    @Test func `fixed-width tokens have 60 digits and sort like their versions`() throws {
+        let texts = ["0.0.0", "2.3.9", "2.3.10", "2.10.1", "10.1.1", "\(UInt64.max).\(UInt32.max).\(UInt64.max)"]
+        let tokens = try texts.map { try #require(Version($0)).fixedWidth }
+        #expect(tokens == Set(tokens).sorted() && tokens.allSatisfy { $0.count == 60 })
+        #expect(tokens[2] == "00000000000000000002" + "00000000000000000003" + "00000000000000000010")
+    }
+
     @Test func `a cancelled caller cancels the body and still releases the lock`() async throws {
         let server = ScriptedStore(acquired, released)
         try await server.whileListening { address in

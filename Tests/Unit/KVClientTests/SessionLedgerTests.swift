@@ -77,6 +77,18 @@ import Testing
             [ledger.takeKeysWithStrayPuts(among: nil), ledger.takeKeysWithStrayPuts(among: nil)] == [[keys[0]], []])
     }
 
+    @Test func `leaving after a put with an unknown outcome covers the earlier record and the new one`() throws {
+        var ledger = try ledger(keys: 1)
+        let steps = try ledger.beginPuts(values(2, bytes: 1), start).get()
+        ledger.finish(steps, steps.map { _ in .failed(StoreError(.outcomeUnknown, "")) }, sentAt: start, start)
+        #expect(!ledger.holds(keys[0]) && ledger.nextRenewalAt == nil && ledger.lostKeys.count == 1)
+        let rest = ledger.close(start)
+        #expect(rest == Set(keys.prefix(2)) && ledger.beginDeletes(rest).map(\.action) == [.delete(receipt: "a")])
+        let puts = try #require(ledger.strayPuts[keys[1]])
+        let windows = [[0], [1]].map { puts.windows(of: Entry(key: "k1", value: $0, version: .zero, expiresAt: 1)) }
+        #expect(windows.map(\.count) == [1, 0])
+    }
+
     @Test func `keys and requests are limited`() throws {
         var ledger = try ledger(keys: 1_000)
         #expect(throws: StoreError.self) { try ledger.beginPuts([keys[1_000]: []], start).get() }

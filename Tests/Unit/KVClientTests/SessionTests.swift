@@ -18,14 +18,14 @@ import Testing
     }
 
     @Test func `a put with an unknown outcome is not repeated`() async throws {
-        let store = ScriptedStore(.hangUp, written)
+        let store = ScriptedStore(.hangUp, .problem(404, "not_found"))
         try await store.whileListening { address in
             let error = await #expect(throws: StoreError.self) {
                 try await StoreClient(address).withSession { try await $0.put("k", "v") }
             }
             #expect(error?.kind == .outcomeUnknown)
         }
-        #expect(store.requests.count == 1)
+        #expect(store.requests.map(\.method) == [.POST, .GET])
     }
 
     @Test func `a key is lost when its renewals hang`() async throws {

@@ -14,6 +14,21 @@ import Testing
         return state
     }
 
+    @Test func `a view that hears nothing is not current, even if its task never runs again`() {
+        var state = loaded(["a"])
+        let start = ContinuousClock.now
+        state.heardAt = start
+        let (soon, late) = (start + .seconds(9), start + .seconds(10))
+        #expect(state.isCurrent(at: soon) && state.snapshot(at: soon).isCurrent)
+        #expect(!state.isCurrent(at: late) && !state.snapshot(at: late).isCurrent)
+        #expect(state.snapshot(at: late).count == 1 && state.revision(at: late) != state.revision(at: soon))
+        var (prompt, stalled) = (state, state)
+        prompt.receive(.heartbeat(position: "1", isBehind: false), soon)
+        stalled.receive(.heartbeat(position: "1", isBehind: false), late)
+        #expect(prompt.isCurrent(at: late) && !prompt.needsNewStream)
+        #expect(!stalled.isCurrent(at: late) && stalled.needsNewStream)
+    }
+
     @Test func `only a new cluster without keys leaves the last state in place`() {
         var state = ViewState(maximumBytes: 300)
         func load(_ keys: [String], at position: String) {
@@ -122,7 +137,7 @@ private struct ViewWorld {
     }
 
     mutating func step(isQuiet: Bool) throws {
-        let before = (keys: visible, revision: view.revision)
+        let before = (keys: visible, revision: view.revision(at: .now))
         switch random.below(isQuiet ? 85 : 100) as Int {
         case 0..<45: if !wire.isEmpty { view.apply(wire.removeFirst()) }
         case 45..<65 where sent < transactions.count:
@@ -138,7 +153,7 @@ private struct ViewWorld {
         if view.needsNewStream, random.below(20) as Int == 0 { connect() }
         let keys = visible
         guard keys != before.keys else { return }
-        try #require(view.revision != before.revision, "seed \(seed): readers were not woken")
+        try #require(view.revision(at: .now) != before.revision, "seed \(seed): readers were not woken")
         shown = try #require(states[shown...].firstIndex(of: keys), "seed \(seed): an older or a torn state")
     }
 

@@ -15,7 +15,7 @@ import Testing
     @Test func `a request target contains the key, the timeout and the parameters that are set`() throws {
         let get = try #require(try KV.parseAsRoot(["get", "--timeout", "70ms", "a b"]) as? Get)
         #expect(try get.target.pathForKey(get.key, [("node", nil), ("ttl", "5")]) == "/kv/?key=a%20b&timeout=70&ttl=5")
-        #expect(try get.target.pathForKey("a/b", route: .increment) == "/kv/a%2Fb/increment?timeout=70")
+        #expect(try get.target.pathForKey("a/b", route: .increment) == "/kv/a/b/increment?timeout=70")
     }
 
     @Test(arguments: [

@@ -171,13 +171,13 @@ import Testing
 
     @Test(arguments: [(0, "drained"), (1, "draining")])
     func `a finished drain is shown as drained`(replicas: Int, state: String) {
-        var node = NodeDocument(name: "w1", state: .draining, reasons: [], weight: 1)
+        var node = NodeDocument(name: "w1", state: .draining, findings: [], weight: 1)
         node.replicas = replicas
         #expect(NodesDocument(nodes: [node]).table.rows[0][1] == state)
     }
 
     @Test func `the node table has readable sizes and the name of a plugin`() {
-        var node = NodeDocument(name: "a", state: .up, reasons: [], weight: 100)
+        var node = NodeDocument(name: "a", state: .up, findings: [], weight: 100)
         node.backend = "plugin"
         #expect(NodesDocument(nodes: [node]).table.rows[0][3...5] == ["plugin", "-", "-"], "before its first report")
         node.lastHeartbeatMsAgo = 100

@@ -20,7 +20,7 @@ import Testing
     @Test(arguments: ["damaged", "storage_failed", "overloaded"])
     func `only an unreadable key may be replaced without a check`(code: String) async throws {
         let server = try await FakeServer(.problem(503, code))
-        let redis = RedisWriteGuard(reader: KeyReader(try TargetOptions.parse(["--url", server.url])))
+        let redis = RedisWriteGuard(context: try TargetOptions.parse(["--url", server.url]).context())
         let isAllowed = (try? await redis.checkWrite("{user}1/name")) != nil
         #expect(isAllowed == (code != "overloaded"))
     }

@@ -22,7 +22,8 @@ final class FakeServer: Sendable {
         }
 
         static func problem(_ status: Int, _ code: String, outcome: String = "") -> Reply {
-            json(#"{"title":"T","code":"\#(code)","outcome":"\#(outcome)"}"#, status: status)
+            let fields = #""type":"urn:kv:problem:\#(code)","status":\#(status),"title":"T""#
+            return json(#"{\#(fields),"code":"\#(code)","outcome":"\#(outcome)"}"#, status: status)
         }
     }
 
@@ -72,7 +73,8 @@ final class FakeServer: Sendable {
         func channelRead(context: ChannelHandlerContext, data: NIOAny) {
             guard case .head(let head) = unwrapInboundIn(data) else { return }
             switch reply(head) {
-            case .json(let body, let status): respond(status, "application/json", body, context)
+            case .json(let body, let status):
+                respond(status, status < 400 ? "application/json" : "application/problem+json", body, context)
             case .event: respond(200, "text/event-stream", "id: 7\nevent: reset\ndata: {}\n\n", context)
             case .hang: break
             case .disconnect: context.close(promise: nil)

@@ -3,6 +3,7 @@ import KVRedisCommands
 import NIOCore
 import Testing
 
+@testable import KVTransfer
 @testable import kv
 
 @Suite struct RedisImportTests {

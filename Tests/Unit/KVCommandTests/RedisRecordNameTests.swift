@@ -13,7 +13,8 @@ import Testing
     func `generated names are hidden, and a cursor skips their section`(key: String) throws {
         #expect(InternalRecordFilter.isInternalRecord(key, value: nil))
         let next = try #require(
-            KeyReader.key(of: InternalRecordFilter.skippingInternalRecords(KeyReader.cursor(after: key))))
+            TransferContext.key(
+                ofCursor: InternalRecordFilter.skippingInternalRecords(TransferContext.cursor(after: key))))
         #expect(next == Array((key.prefix { $0 != "/" } + "/g").utf8))
     }
 
@@ -24,7 +25,8 @@ import Testing
     func `an application's keys are not hidden or skipped`(key: String) {
         #expect(!InternalRecordFilter.isInternalRecord(key, value: Array("text".utf8)))
         #expect(
-            InternalRecordFilter.skippingInternalRecords(KeyReader.cursor(after: key)) == KeyReader.cursor(after: key))
+            InternalRecordFilter.skippingInternalRecords(TransferContext.cursor(after: key))
+                == TransferContext.cursor(after: key))
     }
 
     @Test(arguments: [

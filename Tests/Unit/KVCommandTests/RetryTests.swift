@@ -3,6 +3,7 @@ import Synchronization
 import Testing
 
 @testable import KVDocuments
+@testable import KVTransfer
 @testable import kv
 
 /// Which failures are retried, for how long, and the final error.
@@ -31,7 +32,7 @@ import Testing
 
     @Test func `a complete page is accepted immediately`() async throws {
         let clock = Clock()
-        let taken = try await SaveSnapshot.fetchCompletePage(clock.retrier(.seconds(30))) { page() }
+        let taken = try await SnapshotSave.fetchCompletePage(clock.retrier(.seconds(30))) { page() }
         #expect(taken.incomplete == [])
         #expect(clock.pauses == 0)
     }
@@ -39,7 +40,7 @@ import Testing
     @Test func `a page with incomplete partitions is requested again`() async throws {
         let clock = Clock()
         var responses = [page(incomplete: [3]), page(incomplete: [3, 4]), page()]
-        let taken = try await SaveSnapshot.fetchCompletePage(clock.retrier(.seconds(30))) { responses.removeFirst() }
+        let taken = try await SnapshotSave.fetchCompletePage(clock.retrier(.seconds(30))) { responses.removeFirst() }
         #expect(taken.incomplete == [])
         #expect(clock.pauses == 2)
     }
@@ -48,7 +49,7 @@ import Testing
         let clock = Clock()
         var asked = 0
         let failure = await #expect(throws: CommandFailure.self) {
-            try await SaveSnapshot.fetchCompletePage(clock.retrier(.seconds(30))) {
+            try await SnapshotSave.fetchCompletePage(clock.retrier(.seconds(30))) {
                 asked += 1
                 if asked < 5 { return page(incomplete: [1]) }
                 throw CommandFailure(.error, "no answer", isTransient: true)
@@ -59,7 +60,7 @@ import Testing
         #expect(failure?.message.hasPrefix("cannot save a complete snapshot: no answer") == true)
 
         let incomplete = await #expect(throws: CommandFailure.self) {
-            try await SaveSnapshot.fetchCompletePage(Clock().retrier(.seconds(1))) { page(incomplete: [1, 2]) }
+            try await SnapshotSave.fetchCompletePage(Clock().retrier(.seconds(1))) { page(incomplete: [1, 2]) }
         }
         #expect(incomplete?.code == .noQuorum)
         #expect(incomplete?.message.contains("2 partitions could not be listed") == true)
@@ -69,10 +70,12 @@ import Testing
         let clock = Clock()
         let failure = CommandFailure(.error, "a bad cursor")
         await #expect(throws: failure) {
-            try await SaveSnapshot.fetchCompletePage(clock.retrier(.seconds(30))) { throw failure }
+            try await SnapshotSave.fetchCompletePage(clock.retrier(.seconds(30))) { throw failure }
         }
         await #expect(throws: failure) {
-            try await WritePurpose.restoring.runWithRetries(key: Key("k"), clock.retrier(.seconds(60))) {
+            try await WritePurpose.restoring.runWithRetries(
+                key: Key(unchecked: Array("k".utf8)), clock.retrier(.seconds(60))
+            ) {
                 throw failure
             }
         }
@@ -86,7 +89,7 @@ import Testing
             CommandFailure(.outcomeUnknown, "late", isTransient: true),
         ]
         let outcome: String = try await WritePurpose.restoring.runWithRetries(
-            key: Key("k"), clock.retrier(.seconds(60))
+            key: Key(unchecked: Array("k".utf8)), clock.retrier(.seconds(60))
         ) {
             if !failures.isEmpty { throw failures.removeFirst() }
             return "present"
@@ -98,7 +101,9 @@ import Testing
     @Test func `a put that fails for a minute is reported with its key and the last failure's code`() async throws {
         let clock = Clock()
         let failure = await #expect(throws: CommandFailure.self) {
-            try await WritePurpose.restoring.runWithRetries(key: Key("the key"), clock.retrier(.seconds(60))) {
+            try await WritePurpose.restoring.runWithRetries(
+                key: Key(unchecked: Array("the key".utf8)), clock.retrier(.seconds(60))
+            ) {
                 throw CommandFailure(.outcomeUnknown, "late", isTransient: true)
             }
         }
@@ -111,7 +116,7 @@ import Testing
         let clock = Clock()
         let failure = await #expect(throws: CommandFailure.self) {
             try await WritePurpose.importing.runWithRetries(
-                key: Key("k"), clock.retrier(WritePurpose.importing.retryTimeout)
+                key: Key(unchecked: Array("k".utf8)), clock.retrier(WritePurpose.importing.retryTimeout)
             ) {
                 throw CommandFailure(.outcomeUnknown, "late", isTransient: true)
             }

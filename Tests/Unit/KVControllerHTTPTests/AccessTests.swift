@@ -40,7 +40,9 @@ import HTTPTypes
                     let isProbe = ["/livez", "/readyz", "/readyz/rollout"].contains(path)
                     let rejected = try await cluster.request(method, path).status
                     #expect((rejected == 401) != isProbe, "\(method) \(path) \(rejected)")
-                    let readers = ["/batch", "/txn", "/redis/describe", "/backup/report"]
+                    let readers = [
+                        "/batch", "/txn", "/redis/describe", "/backup/report", "/backup/cut", "/backup/scans",
+                    ]
                     guard method != .get || path == "/recover", !readers.contains(path) else { continue }
                     #expect(try await cluster.request(method, path, [fields["read", default: ("", "")]]).status == 403)
                     let isKey = ["/kv/", "/keys", "/ttl/", "/session", "/restore/floor"].contains(where: path.hasPrefix)

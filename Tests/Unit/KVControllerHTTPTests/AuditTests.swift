@@ -49,7 +49,7 @@ import Testing
                     #expect(name?.hasPrefix(method.rawValue) != true, "name \(method) \(path) in AuditedRequest")
                 }
             }
-            #expect(exempt.subtracting(["internal"]) == ["kv", "ttl", "batch", "txn", "session", "redis"])
+            #expect(exempt.subtracting(["internal"]) == ["kv", "ttl", "batch", "txn", "session", "redis", "backup"])
         }
     }
 

@@ -51,7 +51,7 @@ final class ScriptedController: ControllerService {
         var counts = PartitionCountsDocument()
         (counts.total, counts.ok, counts.moving, counts.underReplicated, counts.leaderless) = (64, 60, 1, 2, 1)
         return HealthDocument(
-            verdict: script.withLock { $0.verdict }, reasons: [], notes: [], cluster: "test", mapEpoch: 7,
+            verdict: script.withLock { $0.verdict }, findings: [], notes: [], cluster: "test", mapEpoch: 7,
             nodes: .init(up: 3, down: 1, total: 4), partitions: counts, alarm: nil, storable: true,
             recoveryNeeded: false)
     }
@@ -62,14 +62,14 @@ final class ScriptedController: ControllerService {
             script.age += 1
             return script.age
         }
-        var node = NodeDocument(name: "worker1", state: .up, reasons: [], weight: 100)
+        var node = NodeDocument(name: "worker1", state: .up, findings: [], weight: 100)
         node.lastHeartbeatMsAgo = age
         return NodesDocument(nodes: [node])
     }
 
     func node(_ name: String) async throws -> NodeDocument {
         guard name.hasPrefix("worker") else { throw ControllerError(.unknownNode, "no node named \(name)") }
-        return NodeDocument(name: name, state: .up, reasons: [], weight: 100)
+        return NodeDocument(name: name, state: .up, findings: [], weight: 100)
     }
 
     func partitions() async -> PartitionsDocument {

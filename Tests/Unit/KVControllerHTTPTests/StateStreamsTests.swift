@@ -38,7 +38,7 @@ import Testing
             let service = ScriptedController()
             var health = await service.health()
             health.mapEpoch = epoch
-            let nodes = names.map { NodeDocument(name: $0, state: .up, reasons: [], weight: 100) }
+            let nodes = names.map { NodeDocument(name: $0, state: .up, findings: [], weight: 100) }
             return StateDocument(
                 health: health, nodes: NodesDocument(nodes: nodes), partitions: await service.partitions())
         }

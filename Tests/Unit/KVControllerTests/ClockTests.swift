@@ -1,5 +1,6 @@
 import KVController
 import KVDocuments
+import KVPlacement
 import KVProtocols
 import Testing
 
@@ -36,6 +37,15 @@ import Testing
         let reasons = try await reasons([Self.hour, Self.hour + 30, Self.hour])
         #expect(
             reasons.count == 1 && reasons.first?.hasPrefix("The clock of the controller is 3600 s behind") == true)
+    }
+
+    @Test func theNodeThatRunsTheControllerHasOneVote() {
+        var offsets = ClockOffsets()
+        let nodes = [NodeID(1), NodeID(2), NodeID(3)]
+        for (node, offset) in zip(nodes, [0, -Self.hour, -Self.hour]) { offsets.record(node, offset: offset, now: 0) }
+        let found = offsets.deviations(of: nodes, isControllerEmbedded: true, toleranceMilliseconds: 2_000)
+        #expect(found.map(\.node) == [NodeID(1)])
+        #expect(found.allSatisfy { $0.hasMajority && $0.milliseconds == Self.hour })
     }
 
     @Test func noClockIsBlamedIfNoMajorityAgrees() async throws {

@@ -19,20 +19,25 @@ struct CoreCluster {
     private(set) var core: ControllerCore
     private(set) var replies: [HeartbeatReply] = []
 
-    init(seed: UInt64 = 1) throws {
+    init(seed: UInt64 = 1, backend: FakeBackend = FakeBackend()) throws {
         fake = try FakeCluster(four, partitions: 8)
         fake.syncAfter = 0
-        core = try Self.emptyCore(fake, seed: seed)
+        core = try Self.makeCore(fake, backend, seed: seed)
         try run(3000)
     }
 
-    private static func emptyCore(_ fake: FakeCluster, seed: UInt64) throws -> ControllerCore {
+    private static func makeCore(_ fake: FakeCluster, _ backend: FakeBackend, seed: UInt64) throws -> ControllerCore {
         try ControllerCore(
-            settings: fake.settings, backend: FakeBackend(), logger: FakeCluster.silent, clock: fake.clock.clock,
+            settings: fake.settings, backend: backend, logger: FakeCluster.silent, clock: fake.clock.clock,
             random: Generator(state: seed))
     }
 
-    mutating func loseController() throws { core = try Self.emptyCore(fake, seed: core.clusterID) }
+    mutating func loseController() throws { core = try Self.makeCore(fake, FakeBackend(), seed: core.clusterID) }
+
+    mutating func restartController(_ backend: FakeBackend) throws {
+        core.flush()
+        core = try Self.makeCore(fake, backend, seed: UInt64(fake.clock.now))
+    }
 
     func heartbeat(_ index: Int) -> Heartbeat {
         var heartbeat = fake.heartbeat(of: fake.nodes[index], core.clusterMap)

@@ -19,7 +19,9 @@ import Testing
         #expect(try objection { $0.verdict = .degraded } == nil)
         #expect(try objection { $0.verdict = .starting } == "the cluster's status is starting")
         #expect(
-            try objection { ($0.verdict, $0.reasons) = (.failed, ["a", "b"]) } == "the cluster's status is failed: a")
+            try objection {
+                ($0.verdict, $0.findings) = (.failed, [HealthFinding(.noQuorum, "a"), HealthFinding(.noLeader, "b")])
+            } == "the cluster's status is failed: a")
         #expect(try objection { $0.storable = false } == "the controller cannot save its state")
         #expect(try objection { $0.alarm = ["b", "d"] }?.hasPrefix("b, d failed together") == true)
         #expect(try objection("other") { _ in }?.hasPrefix("other has not joined") == true)

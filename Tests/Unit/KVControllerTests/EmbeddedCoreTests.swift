@@ -217,6 +217,7 @@ private final class SharedRecords: SystemPartition, @unchecked Sendable {
     @Test func heartbeatsThatWaitedForATakeoverAreNotClockSkew() throws {
         let host = node()
         for isSkewed in [false, true] {
+            _ = try host.heartbeat(heartbeat(0) { $0.wallMilliseconds = UInt64(cluster.fake.clock.clock.wall()) })
             _ = try host.heartbeat(heartbeat(1) { $0.wallMilliseconds = 1 })
             #expect(host.activeCore()?.health().reasonCodes.contains(.clockSkew) == isSkewed)
             cluster.fake.clock.advance(2_000)

@@ -113,6 +113,8 @@ import Testing
         full.audit = [
             AuditRecord(id: "1", timeMs: 1, action: "a", target: "", token: nil, client: "c", via: nil, outcome: "ok")
         ]
+        full.absences = [Absence(nodes: [NodeID(2), NodeID(3)], sinceStart: 9_000, sinceEnd: 1)]
+        full.history = [TrafficSample(node: NodeID(3), scale: 0, bucket: 353_445_120, values: [1, 1, 1, 1, 1, 1, 1])]
         if !full.leading.isEmpty { full.leading[0].progress = .init(keys: 1, keysLeft: 1, bytes: 1, bytesLeft: 1) }
         return full
     }

@@ -22,6 +22,9 @@ import Testing
         #expect(outage.map(\.kind) == [.alarmRaised, .alarmCleared])
         #expect(outage.map(\.partitions) == [8, 8])
         #expect(outage.last?.durationMs == 27_500)
+        #expect(
+            outage.map(\.share) == [0.5, 0.5] && outage[0].startedAt != nil
+                && outage[0].startedAt == outage[1].startedAt)
         #expect(await cluster.events(.nodeReturned).map(\.node) == ["worker2", "worker3"])
         #expect(await cluster.events(.rereplicationFinished).map(\.code) == ["cancelled"])
     }

@@ -66,7 +66,8 @@ import Testing
         }
         #expect(moves.allSatisfy { $0?.previousQuorum == ReplicationPolicy.standard.quorum })
         #expect(after.partitions.map { Set($0.members) } == before.partitions.map { Set($0.members) })
-        #expect(await cluster.controller.upgradeStatus().finished)
+        let status = await cluster.controller.upgradeStatus()
+        #expect(!status.finished && status.waitingFor.isEmpty)
     }
 
     @Test func `a majority migrates without a silent node, which may return only with this release`() async throws {

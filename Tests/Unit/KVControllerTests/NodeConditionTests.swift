@@ -19,21 +19,45 @@ extension FakeCluster {
     }
 
     fileprivate func conditions() async -> [String] {
-        await controller.health().conditions?.map { "\($0.node) \($0.code)" } ?? []
+        await controller.health().conditions?.map { "\($0.node ?? "") \($0.code)" } ?? []
     }
 }
 
 @Suite struct NodeConditionTests {
+    @Test func aNodesFindingKeepsItsCodeInTheStatusAndTheEvents() async throws {
+        var cluster = try await started(4)
+        try await cluster.report("worker2") { $0.health.add(HealthFinding(.tokensStale, "the same text")) }
+        let alarm = try await cluster.last(.alarmRaised)
+        #expect((alarm.code, alarm.node, alarm.severity) == ("tokens_stale", "worker2", .warning))
+        try await cluster.report("worker3") {
+            $0.health = Heartbeat.Health(ok: false, findings: [HealthFinding(.storageFailed, "the same text")])
+        }
+        #expect(try await cluster.controller.node("worker2").reasonCodes == [.tokensStale])
+        #expect(try await cluster.controller.node("worker3").reasonCodes == [.storageFailed])
+        #expect(try await cluster.last(.failureDetected).code == "storage_failed")
+        let failed = try #require(await cluster.controller.health().findings?.first)
+        #expect((failed.code, failed.node, failed.severity) == (.nodeFailed, "worker3", .error))
+    }
+
+    @Test func aNodeOfTheLastReleaseHasCodesOnlyForItsConditions() async throws {
+        var cluster = try await started(3)
+        try await cluster.report("worker3") {
+            $0.health = Heartbeat.Health(ok: true, reasons: ["full", "hung"])
+            $0.conditions = [HealthFinding(.flushStalled, "hung")]
+        }
+        #expect(try await cluster.controller.node("worker3").reasonCodes == [.nodeReported, .flushStalled])
+    }
+
     @Test func hungDiskDegradesTheClusterAndBlocksMaintenance() async throws {
         var cluster = try await started(3)
         try await cluster.report("worker3") {
-            $0.conditions = [NodeCondition(.diskStalled, "hung", milliseconds: 6_000)]
+            $0.conditions = [HealthFinding(.diskStalled, "hung", milliseconds: 6_000)]
         }
         let health = await cluster.controller.health()
         #expect(health.verdict == .degraded && health.reasons == ["worker3 is degraded: hung"])
         #expect(health.reasonCodes == [.nodeDegraded])
         #expect(try await cluster.controller.node("worker3").reasonCodes == ["disk_stalled"])
-        #expect(health.conditions == [.init(code: "disk_stalled", node: "worker3", message: "hung", durationMs: 6_000)])
+        #expect(health.conditions == [HealthFinding(.diskStalled, "hung", node: "worker3", milliseconds: 6_000)])
         #expect(try await cluster.last(.alarmRaised).code == "disk_stalled")
         #expect(await cluster.controller.doubtfulNodes() == ["worker3"])
         await #expect(throws: ControllerError.self) { try await cluster.controller.handOver("worker1") }
@@ -61,7 +85,7 @@ extension FakeCluster {
     @Test func blockedNodeIsDownAndKeepsItsIdentity() async throws {
         var cluster = try await started(3)
         try await cluster.report("worker3", for: 5_000) {
-            $0.conditions = [NodeCondition(.eventLoopBlocked, "blocked")]
+            $0.conditions = [HealthFinding(.eventLoopBlocked, "blocked")]
             $0.durable = 1
         }
         let node = try await cluster.controller.node("worker3")

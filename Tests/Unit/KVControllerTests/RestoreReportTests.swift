@@ -1,4 +1,5 @@
 import KVDocuments
+import KVProtocols
 import Testing
 
 @testable import KVController
@@ -8,13 +9,17 @@ import Testing
     private var log = EventLog()
     private var count = 0
 
-    private mutating func record(_ action: String, _ outcome: String, _ target: String, token: String = "admin") {
+    private mutating func record(
+        _ action: String, _ outcome: String, _ target: String, token: String = "admin",
+        restore: AuditRecord.Restore? = nil
+    ) {
         count += 1
         var audit = ClusterEvent.Audit(
             id: "\(count)", time: ControllerClock.iso8601Text(ofWallMilliseconds: Self.wall + count),
             action: "snapshot.\(action)",
             client: "", outcome: outcome)
         (audit.target, audit.token) = (target.isEmpty ? nil : target, token)
+        audit.restore = restore
         _ = log.append(.audit, .info, "", node: nil, audit: audit, wall: Self.wall)
     }
 
@@ -38,6 +43,16 @@ import Testing
         #expect(isNoted)
         record("restore_end", outcome, end)
         #expect(isNoted == remains)
+    }
+
+    @Test mutating func `the typed scope of a restore decides, whatever its target says`() {
+        record("restore", "started", "", restore: .init(prefix: "a/", partitions: nil, rejected: false))
+        record("restore_end", "ok", "", restore: .init(prefix: "b/", partitions: nil, rejected: false))
+        record("restore_end", "ok", "", restore: .init(prefix: "a/", partitions: "1", rejected: false))
+        record("restore_end", "failed", "", restore: .init(prefix: "a/", partitions: nil, rejected: true))
+        #expect(isNoted)
+        record("restore_end", "ok", "prefix=c/", restore: .init(prefix: "a", partitions: nil, rejected: false))
+        #expect(!isNoted)
     }
 
     @Test mutating func `long prefixes are compared as far as they are recorded`() {

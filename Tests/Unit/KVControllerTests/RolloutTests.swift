@@ -1,3 +1,4 @@
+import KVDocuments
 import KVProtocols
 import Testing
 
@@ -24,6 +25,16 @@ import Testing
     @Test func everyNodeOfAHealthyClusterPassesTheRolloutCheck() throws {
         for index in four.indices { #expect(try obstacle(index) == nil) }
         #expect(try cluster.core.heartbeat(cluster.heartbeat(0)).rollout == nil)
+    }
+
+    @Test mutating func theStatusNamesAnObstacleBeforeItIsAFault() throws {
+        #expect(cluster.core.health().stopObstacle == nil)
+        let peer = cluster.fake.nodes[2].id
+        cluster.fake.nodes[0].adjust = { $0.unreachable = [peer] }
+        try cluster.run(500)
+        let health = cluster.core.health()
+        #expect(health.verdict == .ok && health.stopObstacle == "worker1 and worker3 are not connected")
+        #expect(try obstacle(2) == "this node and worker1 are not connected")
     }
 
     @Test mutating func aWipedNodeWaitsUntilItsOldReplicasAreReplaced() throws {

@@ -79,7 +79,8 @@ import Testing
                 #expect((response.status != 401) == isProbe, "\(method) \(path) \(response.status)")
                 #expect(isProbe || response.headers["www-authenticate"]?.hasPrefix("Basic") == true)
                 let isChange =
-                    !["GET", "HEAD"].contains(method) && !["/batch", "/txn", "/backup/report"].contains(path)
+                    !["GET", "HEAD"].contains(method)
+                    && !["/batch", "/txn", "/backup/report", "/backup/cut", "/backup/scans"].contains(path)
                 let read = try await http(method, path, headers["reader", default: [:]])
                 #expect((read.status == 403) == isChange, "\(method) \(path) \(read.status)")
             }

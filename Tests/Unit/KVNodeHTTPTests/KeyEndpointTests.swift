@@ -58,7 +58,7 @@ import Testing
     @Test func `base64 and time to live arrive decoded`() async throws {
         try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
             node.respond(.written(.one, acks: 2, required: 2, value: nil))
-            let before = wallMilliseconds()
+            let before = node.clusterTime
             _ = try await http.json("PUT", "/kv/a?timeout=250", #"{"value":"/wA=","encoding":"base64","ttl":1.5}"#)
             _ = try await http("PUT", "/kv/b?ttl=60", ["Content-Type": "text/plain"], body: "raw")
             guard case .put(_, let value, let expiry, _) = node.operations[0],
@@ -69,8 +69,8 @@ import Testing
             }
             #expect(value == [0xFF, 0x00])
             #expect(expiry >= before + 1_500)
-            #expect(expiry <= wallMilliseconds() + 1_500)
-            #expect(raw == Array("raw".utf8) && before + 60_000...wallMilliseconds() + 60_000 ~= rawExpiry)
+            #expect(expiry <= node.clusterTime + 1_500)
+            #expect(raw == Array("raw".utf8) && before + 60_000...node.clusterTime + 60_000 ~= rawExpiry)
             #expect(node.script.withLock { $0.timeouts } == [250, 5_000])
         }
     }

@@ -133,7 +133,32 @@ import Testing
         }
     }
 
+    @Test func `a write in a batch can have a condition and an expiry time`() async throws {
+        try await withServer { (http: RawHTTP, node: ScriptedNode) async throws in
+            node.respond(.conditionFailed(current: .two))
+            let writes = [
+                #"{"op":"put","key":"a","value":"1","if_absent":true,"expires_at":1900000000000}"#,
+                #"{"op":"put","key":"a","value":"1","if_version":"3.2.17"}"#,
+                #"{"op":"delete","key":"a","if_version":"3.2.17"}"#,
+            ]
+            let response = try await http.json("POST", "/batch", #"{"operations":[\#(writes.joined(separator: ","))]}"#)
+            #expect(response.body.split(separator: #""status":412"#).count == 4)
+            for write in writes { #expect(try await http.json("POST", "/txn", #"{"then":[\#(write)]}"#).status == 400) }
+            #expect(
+                node.operations == [
+                    .put(.of("a"), value: [49], expiresAt: 1_900_000_000_000, .absent),
+                    .put(.of("a"), value: [49], expiresAt: 0, .version([.one])), .delete(.of("a"), .version([.one])),
+                ])
+        }
+    }
+
     @Test(arguments: [
+        #"{"operations":[{"op":"put","key":"a","value":"","expires_at":1900000000}]}"#,
+        #"{"operations":[{"op":"put","key":"a","value":"","expires_at":1900000000000,"ttl":1}]}"#,
+        #"{"operations":[{"op":"put","key":"a","value":"","if_absent":true,"if_version":"1.1.1"}]}"#,
+        #"{"operations":[{"op":"increment","key":"a","if_version":"1.1.1"}]}"#,
+        #"{"operations":[{"op":"delete","key":"a","if_absent":true}]}"#,
+        #"{"operations":[{"op":"delete","key":"a","if_version":""}]}"#,
         #"{"operations":[{"op":"put","key":"a"}]}"#, #"{"operations":[{"op":"get","key":""}]}"#, "{}",
         #"{"operations":[{"op":"fly","key":"a"}]}"#, #"{"operations":[{"op":"get","key":"a","value":"x"}]}"#,
         "{\"operations\":[" + (0...1_000).map { _ in #"{"op":"get","key":"a"}"# }.joined(separator: ",") + "]}",

@@ -30,7 +30,7 @@ func withServer(
     var logger = Logger(label: "test")
     logger.logLevel = .critical
     let service = KeyService(
-        node: node, maximumWatches: 128, maximumResponseBytes: limits.maximumResponseBytes, now: wallMilliseconds)
+        node: node, maximumWatches: 128, maximumResponseBytes: limits.maximumResponseBytes)
     let server = NodeHTTPServer(
         sharing: service, host: "127.0.0.1", port: 0, limits: limits, hosts: AcceptedHosts(hosts), security: security,
         maximumBodyLength: maximumBodyLength, controllerURL: "http://controller.test", usesFastPath: usesFastPath,

@@ -1,3 +1,4 @@
+import FoundationEssentials
 import Glibc
 import KVNode
 import KVProtocols
@@ -6,6 +7,8 @@ import Synchronization
 
 /// A node that returns scripted responses and records its requests.
 final class ScriptedNode: NodeService {
+    var clusterTime: UInt64 { UInt64(Date().timeIntervalSince1970 * 1_000) }
+
     let name = "worker1"
     let maximumValueLength = 1 << 20
 

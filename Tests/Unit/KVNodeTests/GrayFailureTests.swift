@@ -92,9 +92,11 @@ import Testing
             }
             let status = await node.status()
             #expect(!status.isReady && status.conditions.map(\.code) == [.eventLoopBlocked])
+            #expect(await node.mayBeIsolatedOrBlocked())
         }
         try await eventually("the node recovers") { await cluster.controller.health().conditions == nil }
         #expect(await node.status().isReady)
+        #expect(await !node.mayBeIsolatedOrBlocked())
         try await cluster.end(members)
     }
 

@@ -29,6 +29,8 @@ import Testing
         try await eventually("the node says that it is cut off") { await !members[2].node.status().isReady }
         let status = await members[2].node.status()
         #expect(status.reasonCodes.first == "isolated")
+        #expect(await members[2].node.mayBeIsolatedOrBlocked())
+        #expect(await !members[0].node.mayBeIsolatedOrBlocked())
         #expect(await members[0].node.status().isReady)
         try await eventually("the controller names the address") {
             await cluster.controller.health().reasons.contains { $0.contains("connect to worker3 at 127.0.0.1:") }

@@ -232,7 +232,7 @@ import Testing
             #expect(core.disk.admit(.delete(key, .none), in: PartitionID(0), membership: members) == .accept)
             let replies = Mutex<[PeerReply?]>([])
             let request = ListRequest(prefix: [], after: nil, limit: 10, values: false, localOnly: false)
-            core.reads.listAsLeader([partition], request, deadline: deadline) { reply in
+            core.reads.listAsLeader([partition], request, for: NodeID(1), deadline: deadline) { reply in
                 replies.withLock { $0.append(reply) }
             }
             turn { replies.withLock { $0.isEmpty } }
@@ -325,9 +325,11 @@ import Testing
     }
 
     private func page(_ request: ListRequest, _ core: NodeCore) -> PageMerge {
-        PageMerge(
+        let page = PageMerge(
             request.partitions(of: Self.partitions), request, storage: core.context.storage, wallTime: 0, mayBlock: true
         )
+        core.reads.checks.rememberTombstones(of: page)
+        return page
     }
 
     private func store(_ name: String, _ value: [UInt8]?, _ core: NodeCore) throws -> Key {

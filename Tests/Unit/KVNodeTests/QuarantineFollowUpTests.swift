@@ -25,7 +25,7 @@ import Testing
         func codes(after input: Input) -> [String] {
             node.core.replicas.step(SteppedCore.partition, input)
             node.run(for: 100)
-            return node.core.report().storageReasons.map(\.code)
+            return node.core.report().storageReasons.map(\.code.rawValue)
         }
         let members = Membership(initial: [NodeID(1), NodeID(2), NodeID(3)])
         let evicting = try #require(members.moving(to: [NodeID(2), NodeID(3)]))

@@ -13,8 +13,10 @@ import Testing
         for _ in 0..<2 {
             budget.beginTurn()
             milliseconds.add(500, ordering: .relaxed)
-            #expect(budget.hasTimeInTurn())
-            milliseconds.add(24, ordering: .relaxed)
+            #expect(budget.hasTimeInTurn() && budget.hasTimeForPurgeBatch())
+            milliseconds.add(2, ordering: .relaxed)
+            #expect(!budget.hasTimeForPurgeBatch())
+            milliseconds.add(22, ordering: .relaxed)
             #expect(budget.hasTimeInTurn())
             milliseconds.add(1, ordering: .relaxed)
             #expect(!budget.hasTimeInTurn())

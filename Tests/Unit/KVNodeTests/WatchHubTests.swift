@@ -66,6 +66,29 @@ import Testing
         #expect(counts == [6, 6])
     }
 
+    @Test func `watchers that resume together share polls, and each gets the changes after its own position`() {
+        let world = WatchWorld(seed: 0, partitions: 6)
+        let clients = (0..<60).map { world.open($0 % 3 == 0 ? "b" : "a") }
+        world.open("a")
+        world.open("b")
+        world.run(milliseconds: 400)
+        for parity in 0..<2 {
+            for (index, client) in clients.enumerated() where index % 2 == parity { world.close(client) }
+            for number in 0..<40 { world.write("\(number < 20 ? "a" : "b")\(number)") }
+            world.run(milliseconds: 200)
+        }
+        let (polls, delivered) = (world.polls, world.delivered)
+        // Each of the three leaders has two partitions.
+        let distinctPolls = (0..<3).map { leader in
+            Set(clients.map { "\($0.scope) \($0.cursor.versions[leader]!) \($0.cursor.versions[leader + 3]!)" }).count
+        }
+        clients.forEach(world.resume)
+        world.run(milliseconds: 200)
+        #expect(distinctPolls.contains(4) && world.polls - polls == distinctPolls.reduce(0, +))
+        #expect(world.delivered - delivered == 30 * 40 + 30 * 20)
+        #expect(clients.allSatisfy { world.isCurrent($0) && $0.resets == 1 } && world.problems.isEmpty)
+    }
+
     @Test func `a new stream begins with its reset`() {
         let world = WatchWorld(seed: 0, partitions: 4)
         let clients = (0..<20).map { _ in world.open("a") }

@@ -42,7 +42,7 @@ import Testing
         (traffic.refused, traffic.unknown, traffic.disk) = (13, 14, .init(size: 16, free: 15))
         heartbeat.traffic = traffic
         heartbeat.holdings = Holdings(fence: 17, map: nil, partitions: [])
-        heartbeat.conditions = [NodeCondition(.diskStalled, "hung", milliseconds: 19)]
+        heartbeat.conditions = [HealthFinding(.diskStalled, "hung", milliseconds: 19)]
         heartbeat.corruption = CorruptionReport(quarantined: [PartitionID(20)], quarantines: 21, mismatches: 22)
         heartbeat.ticket = JoinTicket(cluster: 23, invitation: 24)
         heartbeat.tokens = TokenReport(digest: "25", saved: true, ledger: ledger)
@@ -68,6 +68,9 @@ import Testing
         heartbeat.rollout = RolloutQuery(next: "worker1")
         heartbeat.isLeaving = true
         heartbeat.caExpiry = 36
+        heartbeat.health.add(HealthFinding(.storageDegraded, "full"))
+        heartbeat.absences = [Absence(nodes: [NodeID(2)], sinceStart: 41, sinceEnd: 40)]
+        heartbeat.history = [TrafficSample(node: NodeID(1), scale: 1, bucket: 42, values: [0.5, nil])]
         heartbeat.audit = [
             AuditRecord(
                 id: "a", timeMs: 37, action: "token.add", target: "b", token: "c", client: "d", via: "e", outcome: "ok")
@@ -91,6 +94,8 @@ import Testing
         (reply.audited, reply.suspendsLinks, reply.isCopy, reply.isDropped) = (true, true, true, true)
         reply.isProvisional = true
         reply.departure = Departure(.draining, "a")
+        (reply.lostPartitions, reply.lostAt) = ([7], 8)
+        reply.history = [TrafficSample(node: NodeID(1), scale: 1, bucket: 9, values: [0.5, nil])]
         try arrives(reply)
     }
 }

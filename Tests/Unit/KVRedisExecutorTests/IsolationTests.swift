@@ -32,6 +32,19 @@ import Testing
         #expect(partition.heldWall == nil)
     }
 
+    @Test func waitingReadsAreSentBeforeEarlierRepliesAreDelivered() {
+        first.run("SET b 2")
+        let earlierBatches = first.batches.count
+        var batchesAtReply: Int?
+        _ = first.client.submit([Request(.call(Request.Call(words: "GET a")))]) { [first] _ in
+            batchesAtReply = first.batches.count - earlierBatches
+        }
+        first.client.advance()
+        let waiting = first.start("GET b")
+        partition.run(for: 40)
+        #expect(batchesAtReply == 2 && waiting.text == "$1 2")
+    }
+
     @Test func onlyTheConflictingRequestFails() {
         partition.volatileKeys = [FakePartition.key("hot")]
         let before = (0..<5).map { _ in first.start("INCR a") }

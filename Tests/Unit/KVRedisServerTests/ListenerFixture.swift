@@ -15,6 +15,8 @@ import Synchronization
 final class ListenerFixture {
     /// Holds each call until the test completes it.
     final class Gateway: ApplicationGateway {
+        let clusterTime: UInt64 = 1_700_000_000_000
+
         struct Call {
             let message: [UInt8]
             let onLeaderLoss: @Sendable () -> Void

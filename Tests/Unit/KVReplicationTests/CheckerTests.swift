@@ -1,7 +1,8 @@
 import KVProtocols
 import KVReplication
-import KVSimulator
 import Testing
+
+@testable import KVSimulator
 
 /// The checker must detect violations in handcrafted histories.
 @Suite struct CheckerTests {
@@ -58,6 +59,74 @@ import Testing
         let late = [call(2, .get(x), 11, 12, .absent), call(3, .get(x), 13, 14, value("1", 1))]
         #expect(verdict([unknown] + late) == .linearizable)
         #expect(verdict([unknown] + late + [call(4, .get(x), 15, 16, .absent)]) == .violated)
+    }
+
+    @Test func manyWritesWithAnUnknownOutcomeAreDecided() {
+        let open = (0..<60 as Range<UInt64>).map { id in
+            let operation: Operation =
+                id < 4 ? .increment(x, by: Int64(id + 1)) : id < 8 ? .delete(x, .none) : .put(x, "\(id)000")
+            return call(id, operation, 0, nil, nil)
+        }
+        let calls =
+            open + [call(60, .put(x, "500"), 1, 2, written(1)), call(61, .get(x), 3, 4, value("30007", 4))]
+        #expect(verdict(calls + [call(62, .get(x), 5, 6, value("20003", 7))]) == .linearizable)
+        // The sums add up to 11, and the increments to 10.
+        #expect(verdict(calls + [call(62, .get(x), 5, 6, value("20004", 7))]) == .violated)
+    }
+
+    @Test func theSearchAgreesWithTryingEveryOrder() {
+        func hasOrder(_ calls: [Call], from state: KeyState) -> Bool {
+            guard let deadline = calls.compactMap(\.returned).min() else { return true }
+            return calls.contains { next in
+                next.invoked <= deadline
+                    && LinearizabilityChecker.outcomes(of: next, in: state, maximumWall: 0).contains {
+                        hasOrder(calls.filter { $0.id != next.id }, from: $0)
+                    }
+            }
+        }
+        var counts: [Bool: Int] = [:]
+        for seed in 0..<1_000 as Range<UInt64> {
+            var random = Random(seed: seed)
+            let calls = (0..<7 as Range<UInt64>).map { id in
+                let (start, number): (UInt64, Int) = (random.below(20), 1 + random.below(3))
+                let end: UInt64 = start + random.below(6)
+                let write: Operation = random.pick([
+                    .put(x, "\(number)"), .put(x, "\(number)", .absent), .put(x, "\(number)", .present),
+                    .delete(x, .none), .increment(x, by: 1),
+                ])
+                return random.pick([
+                    call(id, write, start, nil, nil), call(id, write, start, nil, nil),
+                    call(id, write, start, end, .written(.zero, acks: 2, required: 2, value: nil)),
+                    call(id, .get(x), start, end, value("\(number)", 1)), call(id, .get(x), start, end, .absent),
+                ])
+            }
+            let isLinearizable = hasOrder(calls, from: KeyState())
+            #expect(verdict(calls) == (isLinearizable ? .linearizable : .violated), "seed \(seed)")
+            counts[isLinearizable, default: 0] += 1
+        }
+        #expect(counts.count == 2 && counts.values.allSatisfy { $0 >= 100 })
+    }
+
+    @Test func aRenewedSumIsHalfATransactionUnlessAnIncrementRepeatsIt() {
+        func violations(between: [Call], shownAt sequence: UInt64) -> [Violation] {
+            let write = Transaction(tests: [], then: [.put(x, "100"), .put(y, "200")], otherwise: [])
+            let read = Transaction(tests: [], then: [.get(x), .get(y)], otherwise: [])
+            let shown: [Outcome] = [
+                value("4", sequence), .value(Record(key: y, version: version(4), value: Array("200".utf8))),
+            ]
+            return TransactionChecker(
+                [
+                    call(1, .increment(x, by: 4), 0, 1, written(1, 4)),
+                    call(2, .put(x, "4", .renewal(version(1))), 2, 3, written(2)),
+                    call(3, .transaction(write), 4, nil, nil),
+                    call(9, .transaction(read), 10, 11, .transacted(true, shown)),
+                ] + between
+            ).violations
+        }
+        let again = [call(4, .delete(x, .none), 5, 6, written(5)), call(5, .increment(x, by: 4), 7, 8, written(6, 4))]
+        #expect(violations(between: again, shownAt: 6).isEmpty)
+        #expect(violations(between: [], shownAt: 6).count == 1)
+        #expect(violations(between: [call(5, .increment(x, by: 4), 7, nil, nil)], shownAt: 2).count == 1)
     }
 
     @Test func twoWinnersOfOneCompareAndSwapAreDetected() {

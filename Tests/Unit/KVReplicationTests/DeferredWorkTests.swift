@@ -18,6 +18,18 @@ import Testing
         for node in [1, 2, 3] as [UInt32] { #expect(script.record(x, on: node) == nil) }
     }
 
+    @Test(arguments: [true, false]) func `other partitions' purges delay a batch, but cannot starve it`(hasTime: Bool) {
+        let script = Script()
+        script.elect()
+        script.ask(.put(x, "a"))
+        script.stores[NodeID(1)]?.hasTimeForPurgeBatch = hasTime
+        script.ask(.delete(x, .none))
+        script.run(milliseconds: 1_400)
+        #expect((script.record(x, on: 1) == nil) == hasTime)
+        script.run(milliseconds: 2_000)
+        #expect(script.record(x, on: 1) == nil)
+    }
+
     @Test func theRepairOfAMissedPurgeResumesWhenTheLeaderHasTimeForBackgroundWork() {
         let script = Script()
         script.elect()

@@ -49,6 +49,47 @@ import Testing
         #expect(script.record(y, on: 3) == nil)
     }
 
+    /// Node 3 alone survives, and a recovery adds nodes 4 and 5, which come first in the order of preference.
+    private func addMembers(withoutSpace numbers: [UInt32]) -> Script {
+        let script = Script(nodes: 5)
+        script.elect()
+        script.ask(.put(x, "kept"))
+        for number in [1, 2] as [UInt32] { script.crash(NodeID(number)) }
+        for number in numbers { script.stores[NodeID(number)]?.hasSpaceForMoves = false }
+        script.configure(recovered([4, 5, 3], from: [3]), on: [3, 4, 5])
+        return script
+    }
+
+    @Test(arguments: [([], 4), ([4], 5), ([4, 5], 3)] as [([UInt32], UInt32)])
+    func anAddedMemberWithoutSpaceFetchesNothingAndLetsAnotherLead(withoutSpace: [UInt32], leader: UInt32) {
+        let script = addMembers(withoutSpace: withoutSpace)
+        // A node drops these messages before they reach its machine.
+        script.loses = { parcel in
+            switch parcel.outgoing.message {
+            case .copy, .copyAll: withoutSpace.contains(parcel.outgoing.to.rawValue)
+            default: false
+            }
+        }
+        script.run(milliseconds: 5_000)
+        #expect(script.leader == NodeID(leader))
+        for number in withoutSpace { #expect(script.record(x, on: number) == nil) }
+        script.loses = { _ in false }
+        script.run(milliseconds: 5_000)
+        #expect(script.ask(.get(x))?.text == "kept")
+    }
+
+    @Test func anAddedMemberThatLackedSpaceLeadsIfNoOtherMemberDoes() {
+        let script = addMembers(withoutSpace: [4])
+        script.loses = { parcel in
+            if case .preVote = parcel.outgoing.message { parcel.from != NodeID(4) } else { false }
+        }
+        script.run(milliseconds: 5_000)
+        #expect(script.record(x, on: 4) == nil)
+        script.stores[NodeID(4)]?.hasSpaceForMoves = true
+        script.run(milliseconds: 5_000)
+        #expect(script.leader == NodeID(4) && script.ask(.get(x))?.text == "kept")
+    }
+
     @Test func noLeaderIsElectedUntilEveryReplicaHasResponded() {
         let script = putBack()
         script.isolate(3)

@@ -84,6 +84,26 @@ import Testing
         #expect(findings([unknown, shown, replaced, call(4, .get(x), 15, 16, value("1", 6))]).count == 1)
     }
 
+    @Test func anUnknownRenewalIsNotTheWriterOfASum() {
+        let put = call(1, .put(x, "10"), 0, 10, written(1))
+        let increment = call(2, .increment(x, by: 4), 11, 12, lost)
+        let rest = [
+            call(3, .get(x), 13, 14, value("14", 2)), call(4, .put(x, "14", .renewal(version(2))), 15, 16, lost),
+        ]
+        #expect(HistoryCheck([put, increment] + rest).violations.isEmpty)
+        #expect(findings([put] + rest).count == 1)
+        let comesBack = [call(5, .put(x, "20"), 17, 18, written(4)), call(6, .get(x), 19, 20, value("14", 5))]
+        #expect(!HistoryCheck([put, increment] + rest + comesBack).violations.isEmpty)
+    }
+
+    @Test func anUnknownRenewalDoesNotExcuseAValueThatReturns() {
+        let calls = [
+            call(1, .put(x, "1"), 0, 10, written(1)), call(2, .put(x, "1", .renewal(version(1))), 11, 12, lost),
+            call(3, .put(x, "3"), 13, 14, written(3)), call(4, .get(x), 15, 16, value("1", 4)),
+        ]
+        #expect(findings(calls).count == 1)
+    }
+
     @Test func aRejectedWriteThatBecomesVisibleIsDetected() {
         #expect(
             findings([

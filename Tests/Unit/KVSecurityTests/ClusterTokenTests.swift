@@ -64,6 +64,23 @@ import Testing
         #expect(rights(access) == (isShared ? nil : .write))
     }
 
+    @Test(arguments: [false, true]) func aVerifiedTokenFollowsEditsAndRevocations(isRevoked: Bool) throws {
+        let (access, original, field) = (try start(), try directory.read("tokens.json"), "Bearer \(secret.text)")
+        let token = VerifiedToken(authorization: field, grant: try access.grant(authorization: field), access: access)
+        #expect(token.isStillValid && token.matches(authorization: field))
+        for other in ["", field + "0", String(field.dropLast()), field.dropLast() + "x"] {
+            #expect(!token.matches(authorization: other))
+        }
+        access.receive(TokenLedger())
+        #expect(token.isStillValid)
+        if isRevoked {
+            access.receive(TokenLedger(revoked: [entry.token.fingerprint]))
+        } else {
+            try edit(access, original.replacing("write", with: "read"))
+        }
+        #expect([token.isStillValid, token.isStillValid] == [false, false])
+    }
+
     @Test func editsApplyButAnOlderFileChangesNothing() throws {
         let (access, original) = (try start(), try directory.read("tokens.json"))
         access.receive(TokenLedger())

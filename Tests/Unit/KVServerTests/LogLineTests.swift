@@ -18,6 +18,12 @@ import Testing
         #expect(line([("path", #""a\"#)]).text.hasSuffix(#" path="\"a\\""#))
     }
 
+    @Test func `a field is found in both formats, and its name in a message is not`() {
+        let marked = line([("kv.code", "records_corrupt")])
+        #expect(LogLine.hasField("kv.code", in: marked.text[...]) && LogLine.hasField("kv.code", in: marked.json[...]))
+        #expect(!LogLine.hasField("kv.code", in: line([("error", "corrupt kv.code")]).text[...]))
+    }
+
     @Test func `control characters in a field cannot start a new line`() {
         #expect(!line([("error", "a\nb\u{1B}[2J")]).text.contains { $0 == "\n" || $0 == "\u{1B}" })
     }

@@ -8,6 +8,8 @@ import Synchronization
 
 /// A node with scripted outcomes that records every access to keys.
 final class RecordingNode: NodeService {
+    let clusterTime: UInt64 = Fixture.now
+
     struct State {
         /// Returned in order; the last one repeats.
         var outcomes: [Outcome] = [.absent]
@@ -17,7 +19,7 @@ final class RecordingNode: NodeService {
         var uncommitted: Set<Key> = []
         /// Stays on after the last uncommitted key is gone, because deletes arrive in any order.
         var appliesDeletes = false
-        var conditions: [NodeCondition] = []
+        var conditions: [HealthFinding] = []
         var operations: [Operation] = []
         var accesses = 0
         var hasOnePartition = false
@@ -122,7 +124,7 @@ struct Fixture {
         node = RecordingNode(state)
         service = KeyService(
             node: node, maximumWatches: 1, maximumResponseBytes: responseBytes, maximumRedisValueLength: redisValueBytes
-        ) { Fixture.now }
+        )
     }
 
     var lease: MemoryLease { MemoryLease(service.responseBudget) }

@@ -69,7 +69,7 @@ import Testing
             withExtendedLifetime(watch) {}
         }
         try await fixture.watch()
-        fixture.node.state.withLock { $0.conditions = [NodeCondition(.isolated, "no peers")] }
+        fixture.node.state.withLock { $0.conditions = [HealthFinding(.isolated, "no peers")] }
         await expectError(.notReady) { try await fixture.watch() }
     }
 

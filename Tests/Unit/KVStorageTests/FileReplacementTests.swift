@@ -73,11 +73,45 @@ import Testing
 
     @Test(arguments: [0, 3]) func `content of unknown length appears only at the commit`(parts: Int) throws {
         try inDirectory { directory in
-            let replacement = try FileReplacement("\(directory)/file", suffix: ".part")
+            let replacement = try FileReplacement(sharedPath: "\(directory)/file")
             for _ in 0..<parts { try replacement.append(new) }
-            #expect(try SystemDisk().entryNames(in: directory) == ["file.part"])
+            #expect(try SystemDisk().entryNames(in: directory).map { $0.hasSuffix(".kv-partial") } == [true])
             try replacement.commit()
             #expect(try content("\(directory)/file") == (0..<parts).flatMap { _ in new })
+        }
+    }
+
+    @Test(arguments: [false, true]) func `overlapping writers publish a whole file or fail`(replacing: Bool) throws {
+        try inDirectory { directory in
+            let path = "\(directory)/file"
+            let first = try FileReplacement(sharedPath: path, replacing: replacing)
+            try first.append(old)
+            let second = try FileReplacement(sharedPath: path, replacing: replacing)
+            try second.append(new)
+            try first.commit()
+            #expect(try content(path) == old)
+            if replacing {
+                try second.commit(new)
+            } else {
+                let error = #expect(throws: StorageError.self) { try second.commit(new) }
+                #expect(error?.cause == "EEXIST")
+            }
+            #expect(try content(path) == (replacing ? new + new : old))
+            #expect(try SystemDisk().entryNames(in: directory) == ["file"])
+        }
+    }
+
+    @Test func `the leftovers of killed writers are deleted, those of other names after an hour`() throws {
+        try inDirectory { directory in
+            let (stale, recent) = (["monday.1.kv-partial", "monday.new"], ["file.2.kv-partial", "other.3.kv-partial"])
+            for name in stale + recent { try FileReplacement.write(old, to: "\(directory)/\(name)") }
+            for name in stale {
+                try FileManager.default.setAttributes(
+                    [.modificationDate: Date(timeIntervalSinceNow: -4_000)], ofItemAtPath: "\(directory)/\(name)")
+            }
+            try FileReplacement(sharedPath: "\(directory)/file").commit(new)
+            #expect(
+                try SystemDisk().entryNames(in: directory).sorted() == ["file", "monday.new", "other.3.kv-partial"])
         }
     }
 
@@ -97,11 +131,12 @@ import Testing
     @Test(arguments: [false, true]) func `owner and mode are kept only on request`(keeps: Bool) throws {
         try inDirectory { directory in
             let path = "\(directory)/file"
-            try FileReplacement.write(old, to: path, keepingPermissions: keeps)
+            let permissions: FileReplacement.Permissions = keeps ? .kept(newMode: 0o600) : .ownerOnly
+            try FileReplacement(sharedPath: path, permissions).commit(old)
             #expect(try status(path).st_mode & 0o777 == 0o600)
             let owner = geteuid() == 0 ? 4_321 : geteuid()
             try #require(chmod(path, 0o640) == 0 && chown(path, owner, getegid()) == 0)
-            try FileReplacement.write(new, to: path, keepingPermissions: keeps)
+            try FileReplacement(sharedPath: path, permissions).commit(new)
             let mode: mode_t = keeps ? 0o640 : 0o600
             #expect(try status(path).st_mode & 0o777 == mode)
             #expect(try status(path).st_uid == (keeps ? owner : geteuid()))

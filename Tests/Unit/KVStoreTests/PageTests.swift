@@ -3,6 +3,7 @@ import KVClient
 import KVProtocols
 import KVStoreTesting
 import KVTestSupport
+import KVTransfer
 import Logging
 import ServiceLifecycle
 import Testing
@@ -45,13 +46,19 @@ import UnixSignals
         return election
     }
 
+    /// Only compiled. `SnapshotTests` runs these calls.
+    private func backUp(store: StoreClient) async throws {
+        try await store.saveSnapshot(to: "/backups/monday.kvsnap")
+        try await store.restoreSnapshot(from: "/backups/monday.kvsnap", mode: .replace)
+    }
+
     @Test func `the examples in the library documentation match this code`() throws {
         let page = try String(contentsOf: Repository.root.appending(path: "docs/library.md"), encoding: .utf8)
         let code = try String(contentsOfFile: #filePath, encoding: .utf8).filter { !$0.isWhitespace }
         let examples = page.components(separatedBy: "```swift\n").dropFirst(2).map {
             $0.components(separatedBy: "```")[0]
         }
-        #expect(examples.count == 4)
+        #expect(examples.count == 5)
         for example in examples { #expect(code.contains(example.filter { !$0.isWhitespace }), "\(example)") }
     }
 }

@@ -19,6 +19,19 @@ extension RandomMessages {
         ]
     }
 
+    mutating func backupPassMessages() -> [PeerMessage] {
+        let id = BackupID(number: word(), prefix: bytes(20))
+        let request = BackupRequest(
+            id: word(), prefix: bytes(20), cursor: backupCursor(), pass: UInt32(truncatingIfNeeded: word()))
+        return [
+            .request(id: word(), .backup(partition(), request)),
+            .reply(id: word(), .backup(BackupReply(.complete, next: backupCursor(), cut: version()))),
+            .request(id: word(), .hold([partition()], limit: 10, .backup(id))),
+            .request(id: word(), .backupStatus(id, ends: flag())),
+            .reply(id: word(), .backupStatus(urgent: [partition(), partition()])),
+        ]
+    }
+
     private mutating func backupCursor() -> BackupCursor? {
         flag() ? BackupCursor(scan: version(), offset: word()) : nil
     }

@@ -13,7 +13,16 @@ struct RandomMessages {
 
     /// One message of each case, with random variants of its content.
     mutating func everyCase() -> [PeerMessage] {
-        basicCases() + backupMessages() + watchCases() + trimmedListings()
+        basicCases() + scanMessages() + backupMessages() + watchCases() + trimmedListings() + timeMessages()
+            + holdMessages()
+            + backupPassMessages()
+    }
+
+    private mutating func timeMessages() -> [PeerMessage] {
+        [
+            .time(.query(sentAt: word(), hasStepped: flag())),
+            .time(.reading(queriedAt: word(), wall: word(), agreed: flag() ? word() : nil)),
+        ]
     }
 
     private mutating func trimmedListings() -> [PeerMessage] {
@@ -276,6 +285,7 @@ struct Compared: Equatable {
         case (.machine(let a, let b, let c), .machine(let d, let e, let f)): a == d && b == e && c == f
         case (.request(let a, let b), .request(let c, let d)): a == c && b == d
         case (.reply(let a, let b), .reply(let c, let d)): a == c && b == d
+        case (.time(let a), .time(let b)): a == b
         default: false
         }
     }

@@ -22,13 +22,15 @@ import Testing
         }
     }
 
-    @Test func `every file of the directory is served, and nothing else`() throws {
+    @Test func `every file of the directory and the JavaScript client are served, and nothing else`() throws {
         let directory = Repository.root.appending(path: "Sources/Controller/WebUI/Assets").standardizedFileURL
-        let files = try FileManager.default.contentsOfDirectory(atPath: directory.path)
-        #expect(Set(files.map { "/" + $0 }) == Set(WebUI.assets.map(\.path)))
+        let client = Repository.root.appending(path: "Sources/Clients/JavaScript/kvstore.js")
+        let files =
+            try FileManager.default.contentsOfDirectory(at: directory, includingPropertiesForKeys: nil) + [client]
+        #expect(files.map { "/" + $0.lastPathComponent }.sorted() == WebUI.assets.map(\.path).sorted())
         for file in files {
-            let content = try Data(contentsOf: directory.appending(path: file))
-            #expect(WebUI.asset(path: "/" + file).map { Data($0.bytes) } == content, "\(file)")
+            let content = try Data(contentsOf: file)
+            #expect(WebUI.asset(path: "/" + file.lastPathComponent).map { Data($0.bytes) } == content, "\(file)")
         }
     }
 
@@ -94,7 +96,7 @@ import Testing
         for asset in WebUI.assets {
             let content = try text(asset.path)
             #expect(try matches(#"\s(?:src|href|action)="(/[^"]*)""#, in: content) == [], "\(asset.path)")
-            #expect(try matches(#"(?:call|withQuery|fetch)\(["'`](/[^"'`]*)"#, in: content) == [], "\(asset.path)")
+            #expect(try matches(#"(?:call|fetch)\(["'`](/[^"'`]*)"#, in: content) == [], "\(asset.path)")
         }
     }
 
@@ -147,7 +149,8 @@ import Testing
     }
 
     @Test func `nothing is loaded from another origin`() throws {
-        for asset in WebUI.assets {
+        // The client parses URLs, and requests only the addresses that it is given.
+        for asset in WebUI.assets where asset.path != "/kvstore.js" {
             // The only address, which is a name and never fetched.
             let content = try text(asset.path).replacingOccurrences(of: "\"http://www.w3.org/2000/svg\"", with: "")
             #expect(try matches(#"(https?://|["'(]//)"#, in: content) == [], "\(asset.path)")

@@ -65,7 +65,10 @@ backup:
 restore:
   # A file in the backup volume.
   file: ""
-  # Overwrites keys that differ. Otherwise they are kept, and the Job fails after it has restored the others.
+  # Without one of the next three, the Job changes nothing and fails if the cluster has other keys or values.
+  # Keeps existing keys. If any differ, the Job fails after it has restored the others.
+  keep: false
+  # Overwrites keys that differ.
   overwrite: false
   # Also deletes the keys that the snapshot lacks.
   replace: false

@@ -50,7 +50,7 @@ extension CompareReport {
         return BarChart(
             caption: "\(workloadSummary) Blue is best, or tied for best.",
             notes: ["The first chart decides the recommendation. The others show the backends without a node."] + notes,
-            panels: panels
+            panels: panels, hasMainPanel: true
         ).svg
     }
 

@@ -45,8 +45,8 @@ class _BaseClient:
         that should receive requests directly.
 
         Args:
-            addresses: the controller or nodes, as `host:port`, `http://...` or `https://...`. One is enough; more
-                allow failover if it is down.
+            addresses: the controller or nodes, as `host:port`, `http://...` or `https://...`, with a path if a proxy
+                serves them under one. One is enough; more allow failover if it is down.
             token: a bearer token from `kv security`.
             ca: the path of the cluster's `ca.crt`. New connections use its latest content. The default is the system's
                 trust store. Addresses without a scheme use TLS if `token` or `ca` is set.

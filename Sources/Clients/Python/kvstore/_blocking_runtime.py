@@ -93,6 +93,7 @@ class _BlockingRuntime:
 
     def check(self) -> None:
         """Any thread may use a blocking client, even after `close`."""
+        _fork.repair()
 
     async def connect(self, address: _Address, tls: _TLS) -> _BlockingStream:
         return _BlockingStream(address, tls)

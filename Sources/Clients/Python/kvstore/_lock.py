@@ -44,6 +44,11 @@ class FencingToken(NamedTuple):
         ballot, node, sequence = map(int, text.split("."))
         return cls(ballot, node, sequence)
 
+    @property
+    def fixed_width(self) -> str:
+        """The token as 60 digits, which compare as text in the order of the tokens. It fits one text column in SQL."""
+        return f"{self.ballot:020}{self.node:020}{self.sequence:020}"
+
     def __str__(self) -> str:
         return f"{self.ballot}.{self.node}.{self.sequence}"
 

@@ -1,4 +1,4 @@
-"""The transactions of the lock protocol, as in docs/reference/clients.md. LockClaim.swift is the Swift equivalent."""
+"""The transactions of the lock protocol, as in docs/writing-a-client.md. LockClaim.swift is the Swift equivalent."""
 
 from __future__ import annotations
 

@@ -69,7 +69,10 @@ class _Request:
         fields = {"Host": address.authority} | common | self.fields
         if self.body is not None:
             fields["Content-Length"] = str(len(self.body))
-        lines = [f"{self.method} {target} HTTP/1.1", *(f"{name}: {value}" for name, value in fields.items())]
+        lines = [
+            f"{self.method} {address.path}{target} HTTP/1.1",
+            *(f"{name}: {value}" for name, value in fields.items()),
+        ]
         return "\r\n".join(lines).encode() + b"\r\n\r\n"
 
 

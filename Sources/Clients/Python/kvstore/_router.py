@@ -209,6 +209,9 @@ class _Router:
     async def _identify(self, probe: _Probe) -> bool:
         """Returns whether the server is a controller."""
         answer = await self._get(probe, "/map")
+        # Under a path such as /kv, the probe has read a key, and a put would write the wrong key.
+        if probe.address.path and answer.status == 404 and b"urn:kv:problem:not_found" in answer.body:
+            raise Invalid(f"{probe.address} is not the base URL of a kvstore server; remove its path")
         with self._lock:
             try:
                 answer.read(lambda answer: self._topology.take_map(answer.document(), probe.address))

@@ -15,7 +15,9 @@ _FIRST_PAUSE, _LONGEST_PAUSE = 0.02, 1.0
 """Seconds between attempts."""
 _LEAST_SECONDS = 0.5
 """The time needed for another attempt, capped at a quarter of the timeout."""
-_ADDRESS = re.compile(r"(?:(https?)://)?(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9_.-]+)(?::(\d{1,5}))?/?")
+_ADDRESS = re.compile(
+    r"(?:(https?)://)?(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9_.-]+)(?::(\d{1,5}))?((?:/[A-Za-z0-9_.~%@:+=-]+)*)/*"
+)
 
 
 class _Attempts:
@@ -73,18 +75,20 @@ class _Address(NamedTuple):
     is_encrypted: bool
     host: str
     port: int
+    path: str = ""
+    """The path under which a proxy serves the store, without a trailing slash."""
 
     @staticmethod
     def parse(text: str, is_encrypted: bool) -> _Address:
         """`is_encrypted` applies if the text has no scheme."""
         found = _ADDRESS.fullmatch(text)
         if found is None or (found[1] is None and found[3] is None):
-            raise Invalid(f"{text[:200]!r} is not a valid address; use host:port or https://host:port")
+            raise Invalid(f"{text[:200]!r} is not a valid address; use host:port or https://host:port[/path]")
         is_encrypted = found[1] == "https" if found[1] else is_encrypted
         port = int(found[3] or (443 if is_encrypted else 80))
         if not 1 <= port <= 65_535:
             raise Invalid(f"{text[:200]!r} has an invalid port; use 1 to 65535")
-        return _Address(is_encrypted, found[2].strip("[]"), port)
+        return _Address(is_encrypted, found[2].strip("[]"), port, found[4])
 
     @property
     def is_private(self) -> bool:
@@ -101,4 +105,4 @@ class _Address(NamedTuple):
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
 
     def __str__(self) -> str:
-        return f"{'https' if self.is_encrypted else 'http'}://{self.authority}"
+        return f"{'https' if self.is_encrypted else 'http'}://{self.authority}{self.path}"

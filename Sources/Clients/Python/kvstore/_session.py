@@ -23,7 +23,7 @@ class Session(_Keeper):
 
         Raises:
             NotApplied: the write was not applied before the client's timeout.
-            OutcomeUnknown: the write may have been applied. If so, it is not renewed and expires. Put the key again.
+            OutcomeUnknown: the write may have been applied. If so, it is not renewed. Put the key again.
             Invalid: the session has ended, or would exceed 1,000 keys, including lost ones.
             Refused, NotThisStore
         """
@@ -37,7 +37,8 @@ class Session(_Keeper):
         """Durably deletes a key of this session, unless another writer has replaced it. Ignores other keys.
 
         Errors are those of `Client.delete`. The key leaves the session even after an error, and then expires.
-        If a put of the key has had an unknown outcome, it can still create the key for one TTL. That is logged.
+        It also deletes the value of a put with an unknown outcome. If such a put has not arrived yet, it can still
+        create the key for one TTL, which is logged.
         """
         _run(self._delete(key))
 

@@ -10,12 +10,15 @@ from datetime import timedelta
 from time import monotonic
 from typing import TypeVar
 
+from . import _fork
 from ._base_client import _BaseClient
 from ._errors import Invalid, NotApplied, OutcomeUnknown, StoreError
 from ._lock_claim import _now
 from ._routing import _Attempts
+from ._runtime import _Signal
 from ._session_request import _send
 from ._session_state import LossReason, _Reply, _SessionState, _Step
+from ._stray_puts import _LATE_MARGIN, _delete_record
 from ._validation import _key, _seconds, _value
 
 _Key = TypeVar("_Key", bound=str | bytes)
@@ -32,12 +35,19 @@ class _Keeper:
         if not 1 <= self._ttl <= 86_400:
             raise Invalid("the ttl of a session must be between 1 second and 24 hours")
         self._router, self._runtime, self._timeout = client._router, client._router.runtime, client._timeout
-        self._state, self._changed = _SessionState(self._ttl, self._timeout / 2), self._runtime.signal()
+        self._state, self._signal = _SessionState(self._ttl, self._timeout / 2), self._runtime.signal()
+        self._client = client
         self._renewal_error: StoreError | None = None
         self._is_inherited = False
         self._runtime.check()
         self._runtime.repair_after_fork(self)
         self._runtime.spawn(self._renew, "kvstore-session")
+
+    @property
+    def _changed(self) -> _Signal:
+        """Guards the state, which a forked child must repair first."""
+        _fork.repair()
+        return self._signal
 
     @property
     def held(self) -> frozenset[str]:
@@ -87,6 +97,8 @@ class _Keeper:
                     conflicts[key] = reply.version
                 elif isinstance(reply, _Reply):
                     del pending[key]
+            if any(error.outcome == "unknown" for error in _errors(replies)):
+                await self._runtime.sleep(2 * _LATE_MARGIN)
             await self._back_off(_errors(replies), (NotApplied,), attempts)
 
     async def _delete(self, key: str | bytes) -> None:
@@ -99,6 +111,16 @@ class _Keeper:
             self._report_stray_puts([name])
 
     async def _delete_all(self, keys: list[str], seconds: float) -> None:
+        _fork.repair()
+        await self._delete_by_receipt(keys, seconds)
+        for key in () if self._is_inherited else keys:
+            with self._changed.lock:
+                puts = self._state.stray_puts(key, _now())
+            if puts and await _delete_record(self._client._limited_to(seconds), key, puts, self._ttl):
+                with self._changed.lock:
+                    self._state.resolve_stray(key)
+
+    async def _delete_by_receipt(self, keys: list[str], seconds: float) -> None:
         attempts, may_have_deleted = _Attempts(seconds), False
         try:
             while not self._is_inherited:
@@ -141,8 +163,8 @@ class _Keeper:
 
     def _after_fork(self) -> None:
         """The keys belong to the parent, so the child sees them as lost and must not delete them."""
-        self._changed, self._is_inherited = self._runtime.signal(), True
-        self._close(math.inf)
+        self._signal, self._is_inherited = self._runtime.signal(), True
+        self._state.close(math.inf)
 
     async def _renew(self) -> None:
         try:

@@ -8,6 +8,7 @@ from dataclasses import dataclass
 from typing import Literal, NamedTuple
 
 from ._errors import Invalid, StoreError
+from ._stray_puts import _StrayPut
 
 LossReason = Literal["gone", "replaced", "unconfirmed"]
 
@@ -51,6 +52,13 @@ class _Written:
     """When the first of them was sent."""
 
 
+class _Strays(NamedTuple):
+    unresolved: int
+    """How many of a key's puts with an unknown outcome have not been found, and so may still arrive."""
+    puts: list[_StrayPut]
+    """Those that may have written the key's current record."""
+
+
 class _SessionState:
     """Has no clock and does no I/O. Not thread-safe. Every step that it returns must be passed to `finish`.
 
@@ -61,8 +69,8 @@ class _SessionState:
         self.ttl, self.is_closed = ttl, False
         self.renewal_seconds = min(ttl / 4, longest_renewal)
         """How long a renewal may take before it is repeated. A request to a hung node leaves time for two more."""
-        self._stray: set[str] = set()
-        """Keys with a put that had an unknown outcome. Such a put can arrive after a delete."""
+        self._stray: dict[str, _Strays] = {}
+        """Keys with a put that had an unknown outcome, the latest last. Such a put can arrive after a delete."""
         self._written: dict[str, _Written] = {}
         """Includes unconfirmed keys, which may still exist and can then be deleted."""
         self._lost: dict[str, LossReason] = {}
@@ -137,22 +145,30 @@ class _SessionState:
 
     def take_stray(self, keys: Iterable[str] | None) -> list[str]:
         """Returns and forgets those of `keys`, or of all keys, that a delayed put could create again."""
-        found = self._stray.intersection(self._stray if keys is None else keys)
-        self._stray -= found
-        return sorted(found)
+        found = self._stray.keys() & (self._stray if keys is None else keys)
+        return sorted(key for key in found if self._stray.pop(key).unresolved > 0)
+
+    def stray_puts(self, key: str, now: float) -> list[_StrayPut]:
+        """The puts with an unknown outcome whose record may exist."""
+        return [put for put in self._stray[key].puts if now < put.failed_at + self.ttl] if key in self._stray else []
+
+    def resolve_stray(self, key: str) -> None:
+        """Records that the record of one of these puts was found and deleted."""
+        if (strays := self._stray.get(key)) is not None:
+            self._stray[key] = strays._replace(unresolved=strays.unresolved - 1)
 
     def close(self, now: float) -> list[str]:
         """Stops all renewals and puts. Returns the keys to delete."""
         self.is_closed = True
         for key in self.held(now):
             self._written[key].is_renewed = False
-        return sorted(self._in_flight.union(self._written))
+        return sorted(self._in_flight.union(self._written, self._stray))
 
     def finish(self, step: _Step, reply: _Reply | StoreError, now: float) -> None:
         if step.operation != "renew":
             self._in_flight.remove(step.key)
         if step.operation == "put":
-            self._finish_put(step, reply)
+            self._finish_put(step, reply, now)
         elif (written := self._written.get(step.key)) is not None:
             # A late confirmation must not hide a loss, whether or not the program has polled.
             self._expire(step.key, now)
@@ -162,11 +178,19 @@ class _SessionState:
             if step.receipt == written.receipt:
                 self._finish_with_receipt(step, reply, written, now)
 
-    def _finish_put(self, step: _Step, reply: _Reply | StoreError) -> None:
+    def _finish_put(self, step: _Step, reply: _Reply | StoreError, now: float) -> None:
         if isinstance(reply, StoreError):
-            if reply.outcome == "unknown" and len(self._stray) < _MAX_KEYS:
-                self._stray.add(step.key)
+            if reply.outcome == "unknown":
+                puts = [
+                    *self.stray_puts(step.key, now),
+                    _StrayPut(hash(step.value), step.if_version, step.sent_at, now),
+                ]
+                self._stray[step.key] = _Strays(self._stray.pop(step.key, _Strays(0, [])).unresolved + 1, puts)
+                if len(self._stray) > _MAX_KEYS:
+                    del self._stray[next(iter(self._stray))]
         elif reply.kind == "done":
+            if step.key in self._stray:
+                self._stray[step.key].puts.clear()
             self._written[step.key] = _Written(reply.receipt, step.sent_at, reply.version, not self.is_closed)
             self._lost.pop(step.key, None)
 

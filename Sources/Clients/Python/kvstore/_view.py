@@ -47,24 +47,31 @@ class _Copying(threading.local):
 class _BaseView(Mapping[str, Entry]):
     def __init__(self, follower: _Follower) -> None:
         """Not for applications; use the client's `view`."""
-        self._follower, self._copying = follower, _Copying()
+        self._source, self._copying = follower, _Copying()
+
+    @property
+    def _follower(self) -> _Follower:
+        self._source.prepare_read()
+        return self._source
 
     @property
     def _state(self) -> _ViewState:
-        return self._follower.state
+        return self._source.state
 
     @property
     def is_current(self) -> bool:
-        """Whether the view is connected and has caught up. It takes up to 5 s to notice a hung node.
+        """Whether the view is connected and has caught up.
+
+        It takes up to 5 s to notice a hung node, or a background thread or task that does not run.
 
         Even a current view trails the cluster, so it may lack a write that has just been acknowledged.
         """
-        return self._state.is_current
+        return self._follower.is_current
 
     @property
     def revision(self) -> int:
         """A local counter, from 1, that increases when the entries or `is_current` change."""
-        return self._state.revision
+        return self._follower.state.revision
 
     @property
     def error(self) -> StoreError | None:
@@ -117,6 +124,7 @@ class View(_BaseView):
 
     Reading it sends no request and never fails. A session's renewals are silent, so the `version` and `expires_at` of
     its keys are out of date. A forked child loads the view again, and has its parent's last state until then.
+    Under uWSGI, a read can wait up to 1 s for the view to catch up.
 
     It logs a warning to the logger `kvstore` when it has not been current for 2 s, and when it recovers.
     """
@@ -147,11 +155,14 @@ def _view(
     client: _BaseClient, prefix: str, max_bytes: int, rejection_timeout: float | timedelta, is_key: bool = False
 ) -> Iterator[View]:
     follower = _Follower(client, prefix, max_bytes, rejection_timeout, is_key)
+    is_exiting = sys.is_finalizing
     try:
         _run(follower.open())
         yield View(follower)
     finally:
-        follower._stop()
+        # A view that was never closed ends with the interpreter, whose modules may be gone by then.
+        if not is_exiting():
+            follower._stop()
 
 
 @contextlib.asynccontextmanager

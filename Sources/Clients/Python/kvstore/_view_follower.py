@@ -16,9 +16,11 @@ from ._errors import Invalid, NotThisStore, StoreError, Unavailable, _reason
 from ._events import _Event
 from ._keys import _get
 from ._listing import _list_entries
+from ._lock_claim import _now
 from ._routing import _Address, _Attempts
 from ._runtime import _Work
 from ._types import Change, Entry, Reset
+from ._uwsgi import _forbids_threads, _join_threads, _Pacer
 from ._validation import _seconds
 from ._view_health import _ViewHealth
 from ._view_state import _ViewState
@@ -47,7 +49,23 @@ class _Follower(_Watcher):
         self.health = _ViewHealth(_seconds(rejection_timeout, "rejection_timeout"))
         self.error: StoreError | None = None
         self._is_key, self._is_listing, self._is_interrupted = is_key, False, False
+        self._heard_at = -math.inf
+        """When the stream was opened, or last delivered an event without a long silence before it."""
+        self._pacer = _Pacer() if isinstance(self._runtime, _BlockingRuntime) else None
         _fork.register(self)
+
+    @property
+    def is_current(self) -> bool:
+        """Readers check the silence themselves, because the thread or task that would notice it may not be running."""
+        return self._has_heard_recently() and self.state.is_current
+
+    def _has_heard_recently(self) -> bool:
+        return _now() - self._heard_at < self._silence
+
+    def prepare_read(self) -> None:
+        _fork.repair()
+        if self._pacer is not None:
+            self._pacer.before_read(lambda: self.is_current or self._ending.is_set())
 
     async def open(self) -> None:
         self._runtime.check()
@@ -55,6 +73,9 @@ class _Follower(_Watcher):
         if await self.wait(0, self._client._timeout) == 0:
             delay = self.health.last_error or "the watch has not caught up"
             raise Unavailable(f"cannot load the view in time: {delay}; check the cluster or raise the timeout")
+        if self._pacer is not None and _forbids_threads():
+            self._pause()
+            _join_threads()
 
     async def wait(self, after: int, seconds: float) -> int:
         deadline = monotonic() + seconds
@@ -62,14 +83,22 @@ class _Follower(_Watcher):
             while self.error is None:
                 if self.state.revision > after or monotonic() >= deadline:
                     return self.state.revision
+                if self._ending.is_set():
+                    raise Invalid("a view cannot wait in uWSGI's master without threads; set enable-threads")
                 self._runtime.check()
                 await self.changed.wait(min(deadline - monotonic(), 1.0))
             # A copy, because each raise would lengthen the traceback.
             raise copy.copy(self.error)
 
     def _stop(self, error: StoreError | None = None) -> None:
+        _fork.repair()
         with self.changed.lock:
             self.error = self.error or error or _view_closed()
+            self._pause()
+
+    def _pause(self) -> None:
+        """Ends the watch. A forked child starts it again, unless the view has an error."""
+        with self.changed.lock:
             self._ending.set()
             self.state.disconnected()
             self.changed.notify_all()
@@ -82,6 +111,7 @@ class _Follower(_Watcher):
             self.state, self._connection = self.state.forked(), None
             return
         self._ending, self.changed = self._runtime.flag(), self._runtime.signal()
+        self._pacer = _Pacer()
         self.state, self._is_listing, self._position, self._reached = self.state.forked(), False, None, None
         # Closed, because interrupting the inherited socket would break the parent's stream.
         self._disconnect()
@@ -143,6 +173,10 @@ class _Follower(_Watcher):
     async def _read(self, deadline: float = math.inf) -> Change | Reset | None:
         return await self._next(deadline)
 
+    async def _connect(self, attempts: _Attempts) -> None:
+        await super()._connect(attempts)
+        self._heard_at = _now()
+
     def _report(self, address: _Address, error: StoreError) -> None:
         self._client._router.avoid(address, error)
 
@@ -164,6 +198,10 @@ class _Follower(_Watcher):
                 self.changed.notify_all()
             if self.state.needs_reconnect:
                 self._interrupt()  # The listing ended while this connection was being opened.
+            elif self._has_heard_recently():
+                self._heard_at = _now()
+            elif event.name == "heartbeat":
+                self._interrupt()  # It may have waited in a buffer, so only a new stream can prove anything.
             if self.state.listing is not None and not self._is_listing:
                 self._is_listing = True
                 self._runtime.spawn(lambda: self._supervise(self._list), "kvstore-view-listing")
@@ -188,7 +226,7 @@ class _Follower(_Watcher):
         attempts, listing = _Attempts(self._client._timeout), None
         while True:
             with self.changed.lock:
-                if self.state.listing is None or self.error is not None:
+                if self.state.listing is None or self._ending.is_set():
                     self._is_listing = False
                     return
                 if listing is not self.state.listing:

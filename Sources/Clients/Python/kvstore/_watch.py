@@ -64,6 +64,7 @@ class Watch(_Watcher, Iterator[Change | Reset]):
         return self
 
     def _stop(self) -> None:
+        _fork.repair()
         self._ending.set()
         if (connection := self._connection) is not None:
             connection.interrupt()
@@ -71,6 +72,7 @@ class Watch(_Watcher, Iterator[Change | Reset]):
             self._disconnect()
 
     async def _read(self, deadline: float = math.inf) -> Change | Reset | None:
+        _fork.repair()
         with self._busy:
             return await self._next(deadline)
 

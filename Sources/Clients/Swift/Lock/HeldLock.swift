@@ -24,6 +24,7 @@ public final class HeldLock: Sendable {
     private static let lostAfterTTLFraction = 0.75
 
     /// The fencing token, which is greater than the tokens of all earlier holders. Renewals do not change it.
+    /// To compare it as text, as in SQL, use its `fixedWidth`.
     public let token: Version
     private let claim: LockClaim
     private let timeout: Duration

@@ -3,7 +3,7 @@ import Glibc
 internal import KVProtocols
 
 /// The transactions with which one client acquires, renews and releases a lock, and waits in its queue.
-/// docs/reference/clients.md describes the protocol, and `_lock_claim.py` is the Python equivalent.
+/// docs/writing-a-client.md describes the protocol, and `_lock_claim.py` is the Python equivalent.
 ///
 /// The queue is a chain of keys. Each waiter has a random ticket, and a queue entry whose key ends with that ticket.
 /// The tail key holds the last waiter's ticket.

@@ -72,6 +72,7 @@ struct SessionKeeper: Sendable {
                 guard retryBudget.hasTime(after: .zero) else { throw Self.contentionError }
                 continue
             }
+            if error.mayHaveHappened { _ = await RetryBudget.sleepUnlessCancelled(StrayPuts.lateMargin * 2) }
             guard error.isRetryable, await retryBudget.backoff() || Task.isCancelled else { throw error }
         }
     }
@@ -90,7 +91,7 @@ struct SessionKeeper: Sendable {
                 if !failure.mayHaveHappened { failure = error }
             }
             remaining = ledger.read { remaining.filter($0.needsDelete) }
-            if remaining.isEmpty { return nil }
+            if remaining.isEmpty { return await deleteStrayRecords(of: keys) }
             if !errors.isEmpty {
                 guard errors.contains(where: { $0.isRetryable || $0.kind == .outcomeUnknown }),
                     await retryBudget.backoff()
@@ -99,6 +100,21 @@ struct SessionKeeper: Sendable {
             await waitForAnyIdleKey(remaining, until: retryBudget.deadline)
         } while !Task.isCancelled && ContinuousClock.now < retryBudget.deadline
         return Task.isCancelled ? .cancellation(isWrite: true, isSent: failure.mayHaveHappened) : failure
+    }
+
+    /// Deletes what puts with an unknown outcome have written. Stops at the first error, and returns it.
+    private func deleteStrayRecords(of keys: Set<Key>) async -> StoreError? {
+        let connection: any StoreConnection = connection.with(timeout: min(ttl, connection.timeout))
+        for key in keys.sorted() {
+            guard let puts = ledger.read({ $0.strayPuts[key] }), puts.mayBeStored(ttl: ttl, .now) else { continue }
+            do throws(StoreError) {
+                guard try await puts.deleteRecord(of: key, ttl: ttl, through: connection) else { continue }
+                ledger.update { $0.resolveStrayPut(of: key) }
+            } catch {
+                return error
+            }
+        }
+        return nil
     }
 
     /// Logs the keys that may exist again after their deletion.

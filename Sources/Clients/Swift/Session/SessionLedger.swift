@@ -26,8 +26,8 @@ struct SessionLedger: Sendable {
         var isRenewalRetry = false
         /// The renewals with this receipt that may have been applied: how many, and when the first was sent.
         var openRenewals: (count: Int, since: Instant)?
-        /// Whether the application has requested the key's deletion. The key is then neither renewed nor reported as
-        /// lost.
+        /// Whether the key is only kept to be deleted, at the application's request or after a put with an unknown
+        /// outcome. The key is then neither renewed nor reported as lost.
         var isDeleteRequested = false
         var lastError: StoreError?
 
@@ -38,7 +38,7 @@ struct SessionLedger: Sendable {
     /// How long a renewal may take before it is repeated.
     let renewalTimeout: Duration
     /// Up to `maximumKeys` keys with a put that had an unknown outcome. Such a put can arrive after a delete.
-    private var keysWithStrayPuts: Set<Key> = []
+    private(set) var strayPuts: [Key: StrayPuts] = [:]
     private var heldKeys: [Key: HeldKey] = [:]
     private(set) var inFlightKeys: Set<Key> = []
     /// The most recently lost keys, at most `maximumKeys` of them, oldest first.
@@ -104,10 +104,11 @@ struct SessionLedger: Sendable {
     /// Returns the keys that a delayed put could create again after their deletion, and forgets them.
     /// - Parameter keys: the keys that were deleted; `nil` for all.
     mutating func takeKeysWithStrayPuts(among keys: Set<Key>?) -> [Key] {
-        let found: Set<Key> = keysWithStrayPuts.intersection(keys ?? keysWithStrayPuts)
-        keysWithStrayPuts.subtract(found)
-        return found.sorted()
+        (keys ?? Set(strayPuts.keys)).filter { strayPuts.removeValue(forKey: $0)?.unresolvedCount ?? 0 > 0 }.sorted()
     }
+
+    /// Records that the record of one of the key's stray puts was found and deleted.
+    mutating func resolveStrayPut(of key: Key) { strayPuts[key]?.unresolvedCount -= 1 }
 
     /// Stops renewing the keys, and returns the deletes for the keys that have no request in flight.
     mutating func beginDeletes(_ keys: Set<Key>) -> [SessionStep] {
@@ -125,7 +126,7 @@ struct SessionLedger: Sendable {
     mutating func close(_ now: Instant) -> Set<Key> {
         expireOverdueKeys(now)
         isClosed = true
-        return inFlightKeys.union(heldKeys.keys)
+        return inFlightKeys.union(heldKeys.keys).union(strayPuts.keys)
     }
 
     /// Records the result of each step.
@@ -139,10 +140,17 @@ struct SessionLedger: Sendable {
                 heldKeys[step.key] = HeldKey(
                     receipt: receipt, version: version, deadline: sentAt + ttl, renewAt: sentAt + ttl / 3)
                 forgetLoss(of: step.key)
-            case (.put, .failed(let error)) where error.mayHaveHappened:
-                if keysWithStrayPuts.count < Self.maximumKeys { keysWithStrayPuts.insert(step.key) }
+                strayPuts[step.key]?.markReplaced()
+            case (.put(let value, let version), .failed(let error)) where error.mayHaveHappened:
+                strayPuts[step.key, default: StrayPuts(now)].add(
+                    value, ifVersion: version, sentAt: sentAt, ttl: ttl, now)
+                limitStrayPuts()
                 heldKeys[step.key]?.lastError = error
+                // If the put was not applied, the earlier record remains, and its receipt is needed to delete it.
+                let earlier: HeldKey? = heldKeys[step.key]
                 markLost(step.key, .unconfirmed)
+                heldKeys[step.key] = earlier
+                heldKeys[step.key]?.isDeleteRequested = true
             case (.put, _): break
             case (.renew(let receipt), _), (.delete(let receipt), _):
                 finishRenewalOrDelete(step, receipt: receipt, result, sentAt: sentAt, now)
@@ -179,6 +187,12 @@ struct SessionLedger: Sendable {
         case .gone, .deleted: return markLost(step.key, .gone)
         }
         heldKeys[step.key] = heldKey
+    }
+
+    private mutating func limitStrayPuts() {
+        guard strayPuts.count > Self.maximumKeys, let oldest = strayPuts.min(by: { $0.value.lastAt < $1.value.lastAt })
+        else { return }
+        strayPuts[oldest.key] = nil
     }
 
     private mutating func markInFlight(_ steps: [SessionStep]) -> [SessionStep] {

@@ -68,7 +68,8 @@ public final class StoreSession: Sendable {
 
     /// Durably deletes a key if it still has the session's value, and removes it from `lost`.
     ///
-    /// If a put of the key has had an unknown outcome, it can still create the key for one TTL. That is logged.
+    /// That includes the value of a put with an unknown outcome. If such a put has not arrived yet, it can still create
+    /// the key for one TTL, which is logged.
     /// - Throws: the errors of `StoreClient.delete`. The key is no longer renewed even then, so it expires.
     public func delete(_ key: String) async throws(StoreError) {
         let keys: Set<Key> = [try Arguments.validatedKey(key)]

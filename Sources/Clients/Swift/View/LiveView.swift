@@ -86,11 +86,11 @@ public struct LiveView: AsyncSequence, Sendable {
     public subscript(key: String) -> Entry? { state.read { $0.snapshot[key] } }
 
     /// A snapshot of all entries. Cost: O(1), but the next change copies all entries if the snapshot is still in use.
-    public var snapshot: ViewSnapshot { state.read(\.snapshot) }
+    public var snapshot: ViewSnapshot { state.read { $0.snapshot(at: .now) } }
 
     /// Whether the view is connected, has caught up, and is following all partitions. It may still lag behind the
-    /// latest writes. An unresponsive server is detected after 10 s.
-    public var isCurrent: Bool { state.read(\.isCurrent) }
+    /// latest writes. An unresponsive server, or a view whose task gets no time to run, is detected after 10 s.
+    public var isCurrent: Bool { state.read { $0.isCurrent(at: .now) } }
 
     /// The error that ended the view. Until then, it is `lastError` if that has the kind `unavailable`, and otherwise
     /// `nil`.
@@ -109,9 +109,10 @@ public struct LiveView: AsyncSequence, Sendable {
         var lastSeenRevision: ViewState.Revision?
 
         public mutating func next() async throws(StoreError) -> ViewSnapshot? {
-            await state.wait { [lastSeenRevision] in $0.isEnded || $0.revision != lastSeenRevision }
+            await state.wait { [lastSeenRevision] in $0.isEnded || $0.revision(at: .now) != lastSeenRevision }
+            let now = ContinuousClock.now
             let current = state.read {
-                (snapshot: $0.snapshot, revision: $0.revision, isEnded: $0.isEnded, error: $0.error)
+                (snapshot: $0.snapshot(at: now), revision: $0.revision(at: now), isEnded: $0.isEnded, error: $0.error)
             }
             if current.isEnded, let error = current.error { throw error }
             lastSeenRevision = current.revision

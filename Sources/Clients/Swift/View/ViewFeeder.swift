@@ -62,13 +62,14 @@ struct ViewFeeder: Sendable {
     private func readStream(after position: String?) async {
         do throws(StoreError) {
             var stream = try await connection.watch(target, after: position, RetryBudget(within: connection.timeout))
+            state.update { $0.heardAt = .now }
             while !Task.isCancelled, var item = try await stream.next() {
                 // Decode the change before taking the lock, because decoding a large value would block readers.
                 if case .change(let kind, _, let decode) = item {
                     guard let change = decode() else { throw .invalidChangeEvent }
                     item = .change(kind) { change }
                 }
-                state.update { $0.apply(item) }
+                state.update { $0.receive(item, .now) }
             }
         } catch {
             if !Task.isCancelled { state.update { $0.handleFailure(error, .now) } }

@@ -24,6 +24,9 @@ struct ViewState: Sendable {
     }
 
     static let newClusterCode = "new_cluster"
+    /// A watch has a heartbeat every second. Readers apply this limit themselves, because the task that would notice
+    /// the silence may not be running, as in a process that was suspended or whose threads are all blocked.
+    private static let silenceLimit = Duration.seconds(10)
 
     private let maximumBytes: Int
     private let maximumTombstones: Int
@@ -57,6 +60,8 @@ struct ViewState: Sendable {
     private(set) var finalError: StoreError?
     /// The latest error since the view was last current.
     private(set) var lastError: StoreError?
+    /// When the stream was opened, or last delivered an item without a long silence before it.
+    var heardAt: ContinuousClock.Instant?
 
     init(maximumBytes: Int, maximumTombstones: Int = 100_000, rejectionTimeout: Duration = .zero) {
         self.maximumBytes = maximumBytes
@@ -67,9 +72,23 @@ struct ViewState: Sendable {
     var error: StoreError? { isEnded ? finalError : lastError.flatMap { $0.isRetryable ? $0 : nil } }
     var isLoaded: Bool { changeCount > 0 }
     var isCurrent: Bool { phase == .following && isCaughtUp && !isEnded }
-    var revision: Revision { Revision(changeCount: changeCount, isCurrent: isCurrent) }
     var snapshot: ViewSnapshot {
         ViewSnapshot(entriesByKey: phase == .following ? map.entries : lastPublishedEntries, isCurrent: isCurrent)
+    }
+
+    /// What readers see: `isCurrent`, unless the watch has been silent for too long.
+    func isCurrent(at now: ContinuousClock.Instant) -> Bool { isCurrent && hasHeardRecently(now) }
+
+    private func hasHeardRecently(_ now: ContinuousClock.Instant) -> Bool {
+        heardAt.map { now - $0 < Self.silenceLimit } ?? false
+    }
+
+    func revision(at now: ContinuousClock.Instant) -> Revision {
+        Revision(changeCount: changeCount, isCurrent: isCurrent(at: now))
+    }
+
+    func snapshot(at now: ContinuousClock.Instant) -> ViewSnapshot {
+        ViewSnapshot(entriesByKey: snapshot.entriesByKey, isCurrent: isCurrent(at: now))
     }
 
     /// Whether the listing for this reset, identified by its value of `resetCount`, is still needed.
@@ -88,6 +107,17 @@ struct ViewState: Sendable {
     mutating func endStream() {
         isCaughtUp = false
         clearPendingChanges()
+    }
+
+    /// Applies an item of the stream. After a long silence, its heartbeats may have waited in a buffer, so only a new
+    /// stream can show that the view has caught up.
+    mutating func receive(_ item: WatchItem, _ now: ContinuousClock.Instant) {
+        apply(item)
+        if hasHeardRecently(now) {
+            heardAt = now
+        } else if case .heartbeat = item {
+            needsNewStream = true
+        }
     }
 
     mutating func apply(_ item: WatchItem) {

@@ -10,7 +10,7 @@ struct StatusAdvice {
 
     let view: ClusterView
     let loss: LossDocument?
-    let reasons: [Reason]
+    let reasons: [HealthFinding]
     let admission: Admission
     /// The nodes whose simultaneous failure has paused re-replication.
     let alarmedNodes: [String]

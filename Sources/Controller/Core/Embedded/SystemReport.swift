@@ -7,13 +7,13 @@ struct SystemReport {
     let view: ClusterView
 
     /// The problems of the system partition that affect the cluster's health status.
-    func reasons() -> [Reason] {
+    func reasons() -> [HealthFinding] {
         if let standby = StandbyReport(view) { return [standby.reason] }
         guard let system = view.clusterMap?.system else { return [] }
         // Only replicas on nodes that are missing from the map count here, because nodes that are down are reported
         // separately.
         guard system.everyone.contains(where: { view.clusterMap?.node($0) == nil }) else { return [] }
-        return [Reason(.underReplicated, "The controller's state is under-replicated")]
+        return [HealthFinding(.underReplicated, "The controller's state is under-replicated")]
     }
 
     /// A health note that names the nodes whose configuration differs from the stored `SharedSettings`, if any.

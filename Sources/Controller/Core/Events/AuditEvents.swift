@@ -29,6 +29,7 @@ struct AuditEvents {
                 ofWallMilliseconds: Int(min(record.timeMs, CounterRange.maximumUnixSeconds * 1_000))),
             action: record.action, client: record.client, outcome: record.outcome)
         (audit.target, audit.token, audit.via) = (record.target.isEmpty ? nil : record.target, record.token, record.via)
+        audit.restore = record.restore
         store.events.appendAudit(audit, Self.message(of: record))
         if let lost = store.state.lost, let event = store.events.eventLog.events.last {
             let stillLost: LostPartitions? = RestoreReport.remainingLosses(of: lost, after: event)

@@ -23,6 +23,12 @@ final class EventRecorder {
         Self.write(event, to: logger)
     }
 
+    /// Logs an alarm with the finding's code, node, severity and message.
+    func raise(_ finding: HealthFinding, _ metrics: ClusterEvent.Metrics = ClusterEvent.Metrics()) {
+        let severity = ClusterEvent.Severity(rawValue: finding.severity.rawValue)
+        log(.alarmRaised, severity, finding.message, node: finding.node, code: finding.code, metrics)
+    }
+
     /// Adds an audit event. It writes no log line, because the process that performed the audited action has already
     /// logged that action.
     func appendAudit(_ audit: ClusterEvent.Audit, _ message: String) {

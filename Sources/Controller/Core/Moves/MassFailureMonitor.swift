@@ -37,11 +37,11 @@ struct MassFailureMonitor {
         switch change {
         case .raised(let nodes):
             alarmedAt = now
-            store.events.log(
-                .alarmRaised, .error,
-                "At least half of the nodes failed together (\(nodes.map(view.name).joined(separator: ", "))). "
-                    + "Re-replication is paused until they return or you acknowledge the alarm (kv alarm)",
-                code: .massFailure,
+            store.events.raise(
+                HealthFinding(
+                    .massFailure,
+                    "At least half of the nodes failed together (\(nodes.map(view.name).joined(separator: ", "))). "
+                        + "Re-replication is paused until they return or you acknowledge the alarm (kv alarm)"),
                 ClusterEvent.Metrics(
                     partitions: map.partitions.count { $0.everyone.contains(where: nodes.contains) }))
         case .cleared:

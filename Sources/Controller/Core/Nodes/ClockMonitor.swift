@@ -2,7 +2,7 @@ import KVDocuments
 import KVPlacement
 import KVProtocols
 
-/// Detects clock skew, which matters because the leader's clock decides when a key expires.
+/// Detects clock skew, so that it is corrected before a second wrong clock changes the time for expiry.
 struct ClockMonitor {
     /// The clock skew above which an alarm is raised. It is far above the transit time of a heartbeat.
     private static let maximumSkewMilliseconds = 2_000
@@ -36,7 +36,7 @@ struct ClockMonitor {
         guard isSkewed != isSkewAlarmRaised else { return }
         isSkewAlarmRaised = isSkewed
         if isSkewed {
-            events.log(.alarmRaised, .warning, skewReasons(view).joined(separator: ". "), code: .clockSkew)
+            events.raise(HealthFinding(.clockSkew, skewReasons(view).joined(separator: ". ")))
         } else {
             events.log(
                 .alarmCleared, .info, "The clocks of the controller and all nodes are synchronized again",
@@ -46,7 +46,8 @@ struct ClockMonitor {
 
     private func clockDeviations(_ toleranceMilliseconds: Int, _ view: ClusterView) -> [ClockOffsets.Deviation] {
         offsets.deviations(
-            of: view.state.members.map(\.id).filter(view.detector.isLive), toleranceMilliseconds: toleranceMilliseconds)
+            of: view.state.members.map(\.id).filter(view.detector.isLive),
+            isControllerEmbedded: view.clusterMap?.system != nil, toleranceMilliseconds: toleranceMilliseconds)
     }
 
     private func skewMessage(_ deviation: ClockOffsets.Deviation, _ view: ClusterView) -> String {
@@ -63,6 +64,11 @@ struct ClockMonitor {
             return
                 "The clock of the controller is \(skewText) \(isAhead ? "ahead" : "behind"), so event timestamps "
                 + "are wrong. \(remedy)"
+        }
+        if let map = view.clusterMap, map.level >= ClusterLevel.cuts, map.nodes.count >= 3 {
+            return
+                "The clock of \(name) is \(skewText) \(isAhead ? "ahead" : "behind"), so keys with a TTL depend on the "
+                + "other nodes' clocks. \(remedy)"
         }
         return
             "The clock of \(name) is \(skewText) \(isAhead ? "ahead" : "behind"), so keys with a TTL expire "

@@ -1,12 +1,24 @@
 import KVDocuments
 import KVProtocols
 
-/// The traffic history of all nodes since this controller process started.
+/// The traffic history of all nodes. Samples are placed by the wall clock, so that processes can exchange them.
 struct ClusterTraffic {
     private var history: [NodeID: TrafficHistory] = [:]
+    private let clock: ControllerClock
+    /// Fixed, so that the history's time never goes back.
+    private let wallOffset: Int
+
+    init(clock: ControllerClock) {
+        self.clock = clock
+        wallOffset = clock.wall() - clock.monotonic()
+    }
+
+    var now: Int { clock.monotonic() + wallOffset }
+    var nodes: Set<NodeID> { Set(history.keys) }
 
     /// - Parameter hasJustStarted: whether the node's traffic counters were zero a moment ago.
-    mutating func record(_ heartbeat: Heartbeat, hasJustStarted: Bool, now: Int) {
+    mutating func record(_ heartbeat: Heartbeat, hasJustStarted: Bool) {
+        let now: Int = now
         // Start from a baseline of zero. The heartbeat with a node's first traffic totals is often not recorded,
         // because it failed or only obtained the node's ID. Without the baseline, the requests up to the node's second
         // report would be missing.
@@ -21,17 +33,31 @@ struct ClusterTraffic {
 
     func freeBytes(of node: NodeID) -> UInt64? { history[node]?.disk?.free }
 
-    /// The client traffic of the last 15 minutes, 12 hours or week. It is kept only in memory. O(nodes).
-    /// - Parameter name: one node, or `nil` for the sum of all nodes, with the latencies of the slowest node and the
-    ///   disk usage of the fullest.
-    /// - Throws: `ControllerError.unknownNode`.
-    func document(_ range: HistoryDocument.Range, of name: String?, _ view: ClusterView, wall: Int)
-        throws(ControllerError) -> HistoryDocument
-    {
-        let now = view.now
+    /// The node's samples that cover the time from `start` on.
+    func samples(of node: NodeID, from start: Int = 0) -> [TrafficSample] {
+        history[node]?.export(node, from: start, to: now) ?? []
+    }
+
+    /// Adds the samples of these nodes. Without `replacing`, they only fill gaps.
+    /// - Returns: the nodes whose history has received a sample.
+    @discardableResult
+    mutating func merge(_ samples: [TrafficSample], of nodes: Set<NodeID>, replacing: Bool) -> Set<NodeID> {
+        let now: Int = now
+        var changed: Set<NodeID> = []
+        for sample in samples.prefix(TrafficSample.maximumCount) where nodes.contains(sample.node) {
+            guard history[sample.node, default: TrafficHistory()].merge(sample, replacing: replacing, now: now) else {
+                continue
+            }
+            changed.insert(sample.node)
+        }
+        return changed
+    }
+
+    /// The client traffic of the last 15 minutes, 12 hours or week: the sum of the nodes, with the latencies of the
+    /// slowest node and the disk usage of the fullest. O(nodes).
+    func document(_ range: HistoryDocument.Range, of nodes: [NodeID]) -> HistoryDocument {
+        let now: Int = now
         let scale = HistoryDocument.Range.allCases.firstIndex(of: range) ?? 0
-        var nodes = view.state.members.map(\.id)
-        if let name { nodes = [try view.member(name).id] }
         let samples = nodes.compactMap { history[$0]?.samples(scale: scale, now: now) }
         let (step, count) = TrafficHistory.scales[scale]
         var series: [String: [Double?]] = [:]
@@ -42,7 +68,7 @@ struct ClusterTraffic {
             }
         }
         let startTime = (now / step - count + 1) * step
-        return HistoryDocument(from: UInt64(max(0, wall - (now - startTime))), stepMs: step, series: series)
+        return HistoryDocument(from: UInt64(max(0, clock.wall() - (now - startTime))), stepMs: step, series: series)
     }
 }
 

@@ -27,7 +27,7 @@ struct ForeignProcesses {
     mutating func record(copy heartbeat: Heartbeat, _ view: ClusterView, events: EventRecorder) {
         let name: String = heartbeat.name
         guard copies.updateValue((heartbeat.address, view.now), forKey: name) == nil else { return }
-        events.log(.alarmRaised, .error, Self.copyMessage(name, heartbeat.address), node: name, code: .nodeRejected)
+        events.raise(HealthFinding(.nodeRejected, Self.copyMessage(name, heartbeat.address), node: name))
     }
 
     mutating func record(foreignNode heartbeat: Heartbeat, now: Int, logger: Logger) {
@@ -49,8 +49,10 @@ struct ForeignProcesses {
     }
 
     /// One entry for each running copy, for the cluster's health report.
-    var reasons: [Reason] {
-        copies.sorted { $0.key < $1.key }.map { Reason(.nodeRejected, Self.copyMessage($0, $1.address), node: $0) }
+    var reasons: [HealthFinding] {
+        copies.sorted { $0.key < $1.key }.map {
+            HealthFinding(.nodeRejected, Self.copyMessage($0, $1.address), node: $0)
+        }
     }
 
     var notes: [String] {

@@ -153,9 +153,8 @@ final class Gatekeeper {
         let isKnownName =
             monitor.view.settings.nodes.contains(heartbeat.name) || store.state.node(named: heartbeat.name) != nil
         if isKnownName, admission.reject(heartbeat, reason, now: monitor.view.now) {
-            store.events.log(
-                .alarmRaised, .error, "\(heartbeat.name) was rejected: \(reason)", node: heartbeat.name,
-                code: .nodeRejected)
+            store.events.raise(
+                HealthFinding(.nodeRejected, "\(heartbeat.name) was rejected: \(reason)", node: heartbeat.name))
         } else if !isKnownName, monitor.view.isFromAnotherCluster(heartbeat) {
             foreignProcesses.record(foreignNode: heartbeat, now: monitor.view.now, logger: store.events.logger)
         } else if !isKnownName {

@@ -12,10 +12,11 @@ struct NodeAlerts {
             let count = quarantineTallies[heartbeat.node, default: QuarantineTally()]
                 .takeUnlogged(total: total, boot: heartbeat.boot, now: now)
         else { return }
-        events.log(
-            .alarmRaised, .error,
-            "\(heartbeat.name) quarantined \(count) corrupt \(count == 1 ? "replica" : "replicas") "
-                + "(\(total) since it started): check its disk", node: heartbeat.name, code: .init(.replicaQuarantined),
+        events.raise(
+            HealthFinding(
+                .replicaQuarantined,
+                "\(heartbeat.name) quarantined \(count) corrupt \(count == 1 ? "replica" : "replicas") "
+                    + "(\(total) since it started): check its disk", node: heartbeat.name),
             ClusterEvent.Metrics(partitions: Int(clamping: count)))
     }
 
@@ -25,11 +26,12 @@ struct NodeAlerts {
         let (node, name) = (heartbeat.node, heartbeat.name)
         if view.isDegraded(node) {
             if lastDegradedAt.updateValue(view.now, forKey: node) == nil {
-                events.log(
-                    .alarmRaised, .warning,
-                    "\(name) is degraded: \(view.healthReasons(of: node).joined(separator: "; ")). It keeps its "
-                        + "replicas but receives no new ones", node: name,
-                    code: view.conditions(of: node).first.map { ReasonCode($0.code) },
+                let findings: [HealthFinding] = view.findings(of: node)
+                let causes: String = findings.map(\.message).joined(separator: "; ")
+                events.raise(
+                    HealthFinding(
+                        (view.conditions(of: node) + findings).first?.code ?? .nodeDegraded,
+                        "\(name) is degraded: \(causes). It keeps its replicas but receives no new ones", node: name),
                     ClusterEvent.Metrics(partitions: view.replicaCount(node)))
             }
         } else if let last = lastDegradedAt[node],

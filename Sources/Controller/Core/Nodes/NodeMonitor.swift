@@ -12,7 +12,7 @@ struct PeerLink: Hashable {
 /// Tracks the members' heartbeats, and detects failed nodes and links.
 final class NodeMonitor {
     /// A member's last report that its event loop is blocked, and the time at which the report arrived.
-    typealias Blockage = (condition: NodeCondition, at: Int)
+    typealias Blockage = (condition: HealthFinding, at: Int)
 
     private(set) var detector: FailureDetector
     private(set) var lastHeartbeats: [NodeID: Heartbeat] = [:]
@@ -20,7 +20,8 @@ final class NodeMonitor {
     /// `HeartbeatReply.silent`.
     private(set) var silentNodes: [NodeID] = []
     private(set) var clockMonitor = ClockMonitor()
-    private(set) var traffic = ClusterTraffic()
+    private(set) var traffic: ClusterTraffic
+    private var historyReplication = HistoryReplication()
     private var blockages: [NodeID: Blockage] = [:]
     private var oldReleaseSeenAt: [NodeID: Int] = [:]
     private var linksMissingSince: [PeerLink: Int] = [:]
@@ -38,6 +39,7 @@ final class NodeMonitor {
         self.store = store
         self.clock = clock
         startedAt = clock.monotonic()
+        traffic = ClusterTraffic(clock: clock)
         detector = FailureDetector(
             limits: FailureDetector.Limits(
                 failAfter: settings.failAfterMilliseconds, replaceAfter: settings.replaceAfterMilliseconds))
@@ -73,7 +75,7 @@ final class NodeMonitor {
         }
         blockages[heartbeat.node] = nil
         oldReleaseSeenAt[heartbeat.node] = nil
-        traffic.record(heartbeat, hasJustStarted: hasJustStarted, now: now)
+        traffic.record(heartbeat, hasJustStarted: hasJustStarted)
         clockMonitor.recordClockOffset(heartbeat, clock: clock)
         alerts.logQuarantines(heartbeat, now: now, events: store.events)
         alerts.updateDegradationAlarm(heartbeat, view, events: store.events)
@@ -93,9 +95,7 @@ final class NodeMonitor {
             node.incarnation == heartbeat.incarnation
         else { return true }
         if blockages.updateValue((condition, now), forKey: node.id) == nil {
-            store.events.log(
-                .alarmRaised, .error, "\(node.name): \(condition.message)", node: node.name, code: .init(condition.code)
-            )
+            store.events.raise(HealthFinding(condition.code, "\(node.name): \(condition.message)", node: node.name))
         }
         return true
     }
@@ -106,6 +106,12 @@ final class NodeMonitor {
             node.id == heartbeat.node, !node.isRemoved
         else { return }
         oldReleaseSeenAt[node.id] = now
+    }
+
+    func exchangeHistory(with heartbeat: Heartbeat) -> [TrafficSample]? {
+        guard heartbeat.history != nil else { return nil }
+        let view: ClusterView = view
+        return historyReplication.exchange(with: heartbeat, &traffic, view)
     }
 
     func requestCompaction(of name: String) throws(ControllerError) -> Bool {
@@ -151,14 +157,16 @@ final class NodeMonitor {
         switch change {
         case .failed(let node, let silentFor, let isFailing):
             let name = view.name(of: node)
-            let reasons = lastHeartbeats[node]?.health.reasons.joined(separator: "; ") ?? ""
+            let findings: [HealthFinding] = isFailing ? lastHeartbeats[node]?.findings ?? [] : []
+            let reasons: String = findings.map(\.message).joined(separator: "; ")
             store.events.log(
                 .failureDetected, .warning,
                 (isFailing
                     ? "\(name) cannot persist writes\(reasons.isEmpty ? "" : ": " + reasons)"
                     : "\(name) has sent no heartbeat for \(Wording.duration(silentFor))")
                     + "; it holds \(Wording.partitions(view.replicaCount(node)))",
-                node: name, ClusterEvent.Metrics(partitions: view.replicaCount(node), durationMs: silentFor))
+                node: name, code: isFailing ? findings.first?.code : .heartbeatMissing,
+                ClusterEvent.Metrics(partitions: view.replicaCount(node), durationMs: silentFor))
         case .returned(let node, let downFor):
             let name = view.name(of: node)
             store.events.log(

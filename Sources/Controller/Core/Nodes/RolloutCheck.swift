@@ -2,8 +2,9 @@ import KVEssentials
 import KVPlacement
 import KVProtocols
 
-/// Decides whether a node that has started during a rolling restart may report ready to an orchestrator, which then
-/// stops another node. In this file, "this node" is the node that has started, and "the next node" is the node that the
+/// Decides whether the next node may stop. `kv status --wait` applies this to every node. During a rolling restart, a
+/// node that has started applies it before it reports ready to an orchestrator, which then stops another node.
+/// In this file, "this node" is the node that has started, and "the next node" is the node that the
 /// orchestrator stops next.
 ///
 /// The check does not require a healthy cluster. If the whole cluster restarts and one node stays down, some node must
@@ -13,7 +14,8 @@ struct RolloutCheck {
     private typealias Candidate = (id: NodeID, name: String)
 
     private let view: ClusterView
-    private let node: NodeID
+    /// The node that has started; `nil` if the check is for the whole cluster.
+    private let node: NodeID?
     /// The nodes that may be stopped next, with their names. Nodes that are already down are excluded.
     private let candidates: [NodeID: String]
     private let workingNodes: Set<NodeID>
@@ -32,7 +34,12 @@ struct RolloutCheck {
         }
     }
 
-    private init(_ view: ClusterView, node: NodeID, next nextNodeName: String?) {
+    /// Why some node must not stop now; `nil` if any one node may.
+    static func obstacle(toStoppingAnyNode view: ClusterView) -> String? {
+        RolloutCheck(view, node: nil, next: RolloutQuery.anyNode).obstacle()
+    }
+
+    private init(_ view: ClusterView, node: NodeID?, next nextNodeName: String?) {
         self.view = view
         self.node = node
         targetReplicaCount = min(view.clusterMap?.policy.replicas ?? 0, PolicyStatus(view: view).replicaCapacity)
@@ -47,7 +54,7 @@ struct RolloutCheck {
         // shows in a heartbeat without a `rollout` query.
         let mayStopAnyNode: Bool =
             nextNodeName == RolloutQuery.anyNode
-            && workingNodes.contains { $0 != node && view.heartbeats[$0]?.rollout == nil }
+            && (node == nil || workingNodes.contains { $0 != node && view.heartbeats[$0]?.rollout == nil })
         candidates = view.state.members.reduce(into: [:]) { candidates, member in
             guard member.name == nextNodeName || mayStopAnyNode && member.id != node, view.detector.isLive(member.id)
             else {
@@ -61,9 +68,7 @@ struct RolloutCheck {
     /// without the next node. O(partitions).
     private func obstacle() -> String? {
         guard let map = view.clusterMap else { return "there is no cluster map yet" }
-        if let peer = workingNodes.sorted().first(where: { isDisconnected($0) }) {
-            return "this node and \(view.name(of: peer)) are not connected"
-        }
+        if let missingLink { return missingLink }
         let members: Set<NodeID> = Set(view.state.members.map(\.id))
         if let system = map.system {
             // The controller does not record the names of former node IDs in the system partition, so it cannot tell
@@ -76,7 +81,7 @@ struct RolloutCheck {
                 return "\(next.name) cannot stop, because the controller's replica on \(view.name(of: missing)) is down"
             }
         }
-        let formerIDs: [NodeID] = view.state.former.filter { $0.name == view.name(of: node) }.map(\.id)
+        let formerIDs: [NodeID] = view.state.former.filter { $0.name == node.map(view.name) }.map(\.id)
         let rebuildingCount: Int = map.partitions.count { partition in formerIDs.contains(where: partition.contains) }
         guard rebuildingCount == 0 else {
             return "this node lost its data, and is rebuilding \(Wording.partitions(rebuildingCount))"
@@ -99,7 +104,7 @@ struct RolloutCheck {
             }
             requiredReplicas += partition.everyone.filter { workingNodes.contains($0) && $0 != next.id }
         }
-        if nextNodes.isEmpty, partition.contains(node),
+        if nextNodes.isEmpty, let node, partition.contains(node),
             partition.canWork(with: partition.everyone.filter(workingNodes.contains), policy: map.unsizedPolicy)
         {
             requiredReplicas = [node]
@@ -127,8 +132,15 @@ struct RolloutCheck {
         partition.everyone.first { !workingNodes.contains($0) && view.name(of: $0) != next.name }
     }
 
-    private func isDisconnected(_ peer: NodeID) -> Bool {
-        view.heartbeats[node]?.unreachable?.contains(peer) == true
-            || view.heartbeats[peer]?.unreachable?.contains(node) == true
+    /// Describes a missing link of this node to a working node, or without such a node, between any working nodes.
+    private var missingLink: String? {
+        for from in workingNodes.union(node.map { [$0] } ?? []).sorted() {
+            for to in view.heartbeats[from]?.unreachable ?? [] where workingNodes.contains(to) || to == node {
+                guard let node else { return "\(view.name(of: from)) and \(view.name(of: to)) are not connected" }
+                guard from == node || to == node else { continue }
+                return "this node and \(view.name(of: from == node ? to : from)) are not connected"
+            }
+        }
+        return nil
     }
 }

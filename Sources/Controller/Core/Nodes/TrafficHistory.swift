@@ -39,7 +39,7 @@ struct TrafficHistory {
     private(set) var disk: Traffic.Disk?
 
     /// Adds the traffic since the node's previous report to the history.
-    /// - Parameter now: monotonic milliseconds.
+    /// - Parameter now: in milliseconds; never decreases.
     mutating func add(_ traffic: Traffic, boot: UInt64, now: Int) {
         disk = traffic.disk
         let step = Self.scales[0].step
@@ -70,6 +70,33 @@ struct TrafficHistory {
     func samples(scale: Int, now: Int) -> [[Float]] {
         let newestBucket = now / Self.scales[scale].step
         return (newestBucket - Self.scales[scale].count + 1...newestBucket).map { rings[scale].sample(at: $0) }
+    }
+
+    /// The known samples of all scales that cover the time from `start` to `now`.
+    func export(_ node: NodeID, from start: Int, to now: Int) -> [TrafficSample] {
+        Self.scales.enumerated().flatMap { index, scale in
+            let newest: Int = now / scale.step
+            return (min(newest, max(start / scale.step, newest - scale.count + 1))...newest).compactMap {
+                bucket -> TrafficSample? in
+                let values: [Float?] = rings[index].sample(at: bucket).map { $0.isFinite ? $0 : nil }
+                return values[0] == nil ? nil : TrafficSample(node: node, scale: index, bucket: bucket, values: values)
+            }
+        }
+    }
+
+    /// Stores a sample from another process, unless it is malformed or outside of its scale's range.
+    /// - Returns: whether the sample was stored.
+    mutating func merge(_ sample: TrafficSample, replacing: Bool, now: Int) -> Bool {
+        guard Self.scales.indices.contains(sample.scale), sample.values.count == Series.allCases.count else {
+            return false
+        }
+        let (step, count) = Self.scales[sample.scale]
+        guard sample.bucket >= max(0, now / step - count + 1), sample.bucket <= now / step,
+            replacing || rings[sample.scale].sample(at: sample.bucket)[0].isNaN
+        else { return false }
+        // The limit keeps sums finite.
+        rings[sample.scale].set(sample.bucket, sample.values.map { $0.map { min(max($0, 0), 1e15) } ?? .nan })
+        return true
     }
 
     /// The sample for the interval between two reports. `nil` if the totals have decreased, which means that they come

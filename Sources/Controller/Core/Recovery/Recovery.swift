@@ -105,7 +105,7 @@ struct Recovery {
             guard conflict != nil || now - (foreignNodesSince ?? now) >= view.settings.heartbeatMilliseconds
             else { return }
             alarmReason = need
-            events.log(.alarmRaised, .error, need.reason, code: .recoveryNeeded)
+            events.raise(HealthFinding(.recoveryNeeded, need.reason))
         } else if need == nil, alarmReason != nil {
             alarmReason = nil
             events.log(.alarmCleared, .info, "The controller's state matches the nodes again", code: .recoveryNeeded)

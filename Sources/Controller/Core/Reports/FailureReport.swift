@@ -25,7 +25,7 @@ struct FailureReport {
         return effect + " because too few replicas are working"
     }
 
-    func outage() -> Reason? {
+    func outage() -> HealthFinding? {
         guard let map = view.clusterMap, let effect = Self.effect(on: assessment.partitions.map(\.health)) else {
             return nil
         }
@@ -38,7 +38,7 @@ struct FailureReport {
             missing.isEmpty
             ? "Repair the disks or the network of the nodes that are degraded"
             : "That lasts until the missing nodes are back with their data, or kv recover has run"
-        return Reason(.noQuorum, "\(effect.prefix(1).uppercased())\(effect.dropFirst()). \(advice)")
+        return HealthFinding(.noQuorum, "\(effect.prefix(1).uppercased())\(effect.dropFirst()). \(advice)")
     }
 
     /// One note for each node that is down, on what will happen to its replicas. The note ends when they begin to move.

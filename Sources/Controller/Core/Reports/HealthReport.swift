@@ -41,15 +41,14 @@ struct HealthReport {
                 plannedChanges.isStarting(assessment) ? .starting : .ok
             }
         var health = HealthDocument(
-            verdict: verdict, reasons: reasons.map(\.message), notes: notes(),
+            verdict: verdict, findings: reasons, notes: notes(),
             cluster: view.state.name,
             mapEpoch: view.clusterMap?.epoch ?? 0,
             nodes: HealthDocument.Nodes(up: live, down: nodes.count - live, total: nodes.count),
             partitions: partitions,
             alarm: massFailureAlarm.isRaised ? massFailureAlarm.failedNodes.map(view.name) : nil,
             storable: storageFailure == nil, recoveryNeeded: reasons.contains { $0.code == .recoveryNeeded })
-        health.reasonCodes = reasons.map(\.code)
-        health.reasonNodes = reasons.map(\.node)
+        if verdict == .ok { health.stopObstacle = RolloutCheck.obstacle(toStoppingAnyNode: view) }
         let lost: [Int] = RestoreReport.unrestoredPartitions(view.state.lost, wall: wallMilliseconds)
         if let wall = view.state.lost?.wall, !lost.isEmpty { health.lost = LossDocument(partitions: lost, at: wall) }
         let steps: [AdviceDocument] = StatusAdvice(
@@ -77,19 +76,20 @@ struct HealthReport {
         FailureReport(view: view, assessment: assessment, isRereplicationPaused: massFailureAlarm.isRaised)
     }
 
-    private func reasons(_ nodes: [NodeDocument], unavailable: Int) -> [Reason] {
+    private func reasons(_ nodes: [NodeDocument], unavailable: Int) -> [HealthFinding] {
         var reasons = splitReport.reasons() + SystemReport(view: view).reasons()
         // A standby, which reports the status while no controller is active, does not call for a recovery. It cannot
         // know whether the missing nodes will return.
         if view.settings.mode != .standby {
-            reasons += recovery.reasons(view, admission).map { Reason(.recoveryNeeded, $0) }
+            reasons += recovery.reasons(view, admission).map { HealthFinding(.recoveryNeeded, $0) }
         }
         if let storageFailure {
-            reasons.append(Reason(.controllerStorageFailed, "The controller cannot save its state: \(storageFailure)"))
+            reasons.append(
+                HealthFinding(.controllerStorageFailed, "The controller cannot save its state: \(storageFailure)"))
         }
         reasons += hostProblems.reasons + foreignProcesses.reasons + ZoneReport(view: view).reasons()
         if view.clusterMap == nil, recovery.need(view) == nil, let obstacle = bootstrap.obstacle(view) {
-            reasons.append(Reason(.nodeWaiting, obstacle))
+            reasons.append(HealthFinding(.nodeWaiting, obstacle))
         }
         if let outage = failureReport.outage() { reasons.append(outage) }
         if let failing = assessment.observedFailures.reason(view) { reasons.append(failing) }
@@ -98,27 +98,30 @@ struct HealthReport {
             let message =
                 "\(massFailureAlarm.failedNodes.map(view.name).joined(separator: ", ")) failed together. Re-replication is paused"
                 + (view.settings.mode == .standby ? "" : " until they return or you acknowledge the alarm (kv alarm)")
-            reasons.append(Reason(.massFailure, message))
+            reasons.append(HealthFinding(.massFailure, message))
         }
         reasons += nodes.compactMap(problem)
         let leaderless = assessment.partitions.count(where: \.hasLostLeader)
-        if leaderless > unavailable { reasons.append(Reason(.noLeader, "Partitions without a leader: \(leaderless)")) }
+        if leaderless > unavailable {
+            reasons.append(HealthFinding(.noLeader, "Partitions without a leader: \(leaderless)"))
+        }
         let underReplicated = assessment.partitions.count(where: \.hasLostReplica)
         if underReplicated > 0 {
             let message =
                 "\(Wording.partitions(underReplicated)) \(underReplicated == 1 ? "is" : "are") under-replicated"
             // The partition summary counts a partition that is both leaderless and under-replicated only as leaderless.
             let both: Int = assessment.partitions.count { $0.hasLostReplica && $0.state == .leaderless }
-            reasons.append(Reason(.underReplicated, message + (both == 0 ? "" : ", including \(both) leaderless")))
+            reasons.append(
+                HealthFinding(.underReplicated, message + (both == 0 ? "" : ", including \(both) leaderless")))
         }
         if let shortageDocument = ShortageDocument(spaceShortage, view) {
-            reasons.append(Reason(.waitingForSpace, shortageDocument.message("must wait")))
+            reasons.append(HealthFinding(.waitingForSpace, shortageDocument.message("must wait")))
         }
-        reasons += (linkReasons() + unstableLinkReasons()).map { Reason(.linkDown, $0) }
-        return reasons + clockMonitor.skewReasons(view).map { Reason(.clockSkew, $0) }
+        reasons += (linkReasons() + unstableLinkReasons()).map { HealthFinding(.linkDown, $0) }
+        return reasons + clockMonitor.skewReasons(view).map { HealthFinding(.clockSkew, $0) }
     }
 
-    private func problem(of node: NodeDocument) -> Reason? {
+    private func problem(of node: NodeDocument) -> HealthFinding? {
         if plannedChanges.isLeaving(NodeID(node.id)) { return nil }
         if node.state == .waiting, plannedChanges.isBeingAdded(node.name) { return nil }
         let codes: [NodeDocument.State: ReasonCode] = [
@@ -127,18 +130,15 @@ struct HealthReport {
         guard let code = admission.rejections.displayedReason(node.name) == nil ? codes[node.state] : .nodeRejected
         else {
             guard view.heartbeats[NodeID(node.id)]?.isStopping == true else { return nil }
-            return Reason(.nodeDown, "\(node.name) is stopping", node: node.name)
+            return HealthFinding(.nodeDown, "\(node.name) is stopping", node: node.name)
         }
-        return Reason(
+        return HealthFinding(
             code, "\(node.name) is \(node.state)" + (node.reasons.first.map { ": \($0)" } ?? ""), node: node.name)
     }
 
-    private func conditionDocuments() -> [ConditionDocument]? {
+    private func conditionDocuments() -> [HealthFinding]? {
         let documents = view.state.members.flatMap { node in
-            view.conditions(of: node.id).map {
-                ConditionDocument(
-                    code: $0.code.rawValue, node: node.name, message: $0.message, durationMs: $0.milliseconds)
-            }
+            view.conditions(of: node.id).map { $0.about(node.name) }
         }
         return documents.isEmpty ? nil : documents
     }

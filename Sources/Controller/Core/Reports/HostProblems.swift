@@ -6,14 +6,14 @@ import Logging
 struct HostProblems {
     private var diskProblem: String?
     private var tokenProblem: String?
-    private var portProblem: Reason?
+    private var portProblem: HealthFinding?
     /// The health notes about a separate controller's machine. An embedded controller's notes are in its node's
     /// `Heartbeat.notes`.
     var notes: [String] = []
 
-    var reasons: [Reason] {
-        let disk = diskProblem.map { Reason(.controllerDiskFull, $0) }
-        let tokens = tokenProblem.map { Reason(.controllerTokensStale, $0) }
+    var reasons: [HealthFinding] {
+        let disk = diskProblem.map { HealthFinding(.controllerDiskFull, $0) }
+        let tokens = tokenProblem.map { HealthFinding(.controllerTokensStale, $0) }
         return [disk, tokens, portProblem].compactMap { $0 }
     }
 
@@ -26,7 +26,7 @@ struct HostProblems {
             + "\(node.controlAddress ?? "an unknown address"), although the peer links work. Allow traffic to "
             + "that address, or correct control_advertise"
         if portProblem == nil { events.logger.warning("control port unreachable", metadata: ["reason": "\(problem)"]) }
-        portProblem = Reason(.linkDown, problem + ". Re-replication is paused")
+        portProblem = HealthFinding(.linkDown, problem + ". Re-replication is paused")
     }
 
     mutating func record(tokenError error: String?) {
@@ -40,7 +40,7 @@ struct HostProblems {
                 "The controller's disk is full. It is using reserved space to save its state. Free some disk "
                 + "space"
             diskProblem = problem
-            events.log(.alarmRaised, .warning, problem, code: .controllerDiskFull)
+            events.raise(HealthFinding(.controllerDiskFull, problem))
         } else {
             diskProblem = nil
             events.log(.alarmCleared, .info, "The controller's disk has free space again", code: .controllerDiskFull)

@@ -50,21 +50,14 @@ struct NodesReport {
     }
 
     private func waitingNode(_ name: String) -> NodeDocument {
-        let rejection = rejections[name].map { Reason(.nodeRejected, $0) }
+        let rejection = rejections[name].map { HealthFinding(.nodeRejected, $0) }
         let cause: String =
             view.clusterMap?.droppedNode(named: name) == nil
             ? "It has not sent its first heartbeat yet." : "A recovery has continued without it."
         return NodeDocument(
             name: name, state: rejection == nil ? .waiting : .failed,
-            because: [rejection ?? Reason(.nodeWaiting, cause)],
+            findings: [rejection ?? HealthFinding(.nodeWaiting, cause)],
             weight: PlacementNode.defaultWeight)
-    }
-
-    private func reportedReasons(of node: NodeID) -> [Reason] {
-        let conditions = view.conditions(of: node) + (view.heartbeats[node]?.conditions ?? [])
-        return view.healthReasons(of: node).map { message in
-            Reason(conditions.first { $0.message == message }.map { ReasonCode($0.code) } ?? .nodeReported, message)
-        }
     }
 
     private func document(for record: NodeRecord, leaderCountByNode: [NodeID: Int]) -> NodeDocument {
@@ -72,16 +65,18 @@ struct NodesReport {
         let status = view.detector.status(of: record.id)
         let replicas = view.clusterMap?.partitions.count { $0.contains(record.id) } ?? 0
         let silenceMilliseconds = max(0, view.now - (status?.lastHeartbeatAt ?? view.startedAt))
-        var reasons = reportedReasons(of: record.id)
+        var reasons = view.findings(of: record.id)
         let state: NodeDocument.State
         switch status?.condition ?? .down {
         case .down, .lost:
             state = status?.isFailing == true || rejections[record.name] != nil ? .failed : .down
             if state == .down, heartbeat?.isStopping == true {
-                reasons = [Reason(.heartbeatMissing, "It was stopped \(Wording.duration(silenceMilliseconds)) ago.")]
+                reasons = [
+                    HealthFinding(.heartbeatMissing, "It was stopped \(Wording.duration(silenceMilliseconds)) ago.")
+                ]
             } else if state == .down {
                 reasons = [
-                    view.blockedEventLoopCondition(of: record.id).map { Reason(.init($0.code), $0.message) }
+                    view.blockedEventLoopCondition(of: record.id)
                         ?? .heartbeatMissing(silenceMilliseconds)
                 ]
             }
@@ -100,17 +95,17 @@ struct NodesReport {
             let removal: String = record.isRemovalDeferred == true ? " Stopping it removes it from the cluster." : ""
             reasons.append(
                 replicasLeft == 0
-                    ? Reason(.drained, "Drained: safe to stop." + removal)
-                    : Reason(
+                    ? HealthFinding(.drained, "Drained: safe to stop." + removal)
+                    : HealthFinding(
                         .draining,
                         "Draining: \(replicasLeft) \(replicasLeft == 1 ? "replica" : "replicas") left to move.")
             )
         }
         if let rejection = rejections.displayedReason(record.name) {
-            reasons.insert(Reason(.nodeRejected, rejection), at: 0)
+            reasons.insert(HealthFinding(.nodeRejected, rejection), at: 0)
         }
         var response = NodeDocument(
-            name: record.name, state: state, because: reasons, weight: record.weight ?? PlacementNode.defaultWeight)
+            name: record.name, state: state, findings: reasons, weight: record.weight ?? PlacementNode.defaultWeight)
         if record.isDraining, replicasLeft == 0 { response.drained = true }
         if record.isRemoving { response.removing = true }
         response.id = record.id.rawValue
@@ -138,10 +133,10 @@ struct NodesReport {
         let isUp = silenceMilliseconds < view.settings.failAfterMilliseconds
         let reason =
             isUp
-            ? Reason(.unknownCluster, "It belongs to a cluster that is unknown to the controller.")
+            ? HealthFinding(.unknownCluster, "It belongs to a cluster that is unknown to the controller.")
             : .heartbeatMissing(silenceMilliseconds)
         var response = NodeDocument(
-            name: name, state: isUp ? .up : .down, because: [reason],
+            name: name, state: isUp ? .up : .down, findings: [reason],
             weight: heartbeat.weight ?? PlacementNode.defaultWeight)
         response.id = heartbeat.node.rawValue
         (response.address, response.peerAddress) = (heartbeat.address, heartbeat.peerAddress)
@@ -151,5 +146,11 @@ struct NodesReport {
         (response.leading, response.lastHeartbeatMsAgo) = (heartbeat.leading.count, silenceMilliseconds)
         (response.incarnation, response.boot) = (String(heartbeat.incarnation, radix: 16), heartbeat.boot)
         return response
+    }
+}
+
+extension HealthFinding {
+    fileprivate static func heartbeatMissing(_ milliseconds: Int) -> HealthFinding {
+        HealthFinding(.heartbeatMissing, "It has sent no heartbeat for \(Wording.duration(milliseconds)).")
     }
 }

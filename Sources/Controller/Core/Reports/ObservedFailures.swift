@@ -97,11 +97,11 @@ struct ObservedFailures {
         return periods
     }
 
-    func reason(_ view: ClusterView) -> Reason? {
+    func reason(_ view: ClusterView) -> HealthFinding? {
         guard !activeSeries.isEmpty else { return nil }
         let subject: String =
             failingReadPartitions.isEmpty ? "Writes" : failingWritePartitions.isEmpty ? "Reads" : "Reads and writes"
-        return Reason(
+        return HealthFinding(
             .requestsFailing,
             "\(subject) have been failing for \(Wording.duration(view.now - failingSince)), now in "
                 + "\(Wording.partitions(failingReadPartitions.union(failingWritePartitions).count)): \(causes(view).joined(separator: "; ")). Check "

@@ -15,23 +15,19 @@ enum RestoreReport {
         let event: ClusterEvent
         let time: String
         let prefix: [UInt8]
-        /// The `name=value` parts of the audit record's target that precede the key prefix.
-        let fields: [Substring]
+        /// The label of the restored partitions (see `Wording.label(ofPartitions:)`); `nil` means all partitions.
+        let partitions: Substring?
+        private let hasRejectedKeys: Bool
 
         init?(_ event: ClusterEvent, action: String) {
             guard let audit = event.audit, audit.action == action else { return nil }
-            let parts: [Substring] = " \(audit.target ?? "")".split(
-                separator: " prefix=", maxSplits: 1, omittingEmptySubsequences: false)
+            let restore: AuditRecord.Restore = audit.restore ?? AuditRecord.Restore(oldTarget: audit.target ?? "")
             self.event = event
             time = audit.time
-            fields = parts[0].split(separator: " ")
-            // A truncated record ends with an ellipsis, which is not part of the prefix.
-            let isTruncated: Bool = audit.target?.unicodeScalars.count == AuditRecord.maximumLength
-            prefix = Array(parts.dropFirst().joined().utf8.dropLast(isTruncated ? "…".utf8.count : 0))
+            prefix = Array(restore.prefix.utf8)
+            partitions = restore.partitions?[...]
+            hasRejectedKeys = restore.rejected
         }
-
-        /// The label of the restored partitions (see `Wording.label(ofPartitions:)`); `nil` means all partitions.
-        var partitions: Substring? { fields.first { $0.hasPrefix("partitions=") }?.trimmingPrefix("partitions=") }
 
         /// Whether this restore includes all partitions in `label`. The label of a long list is abbreviated with a
         /// checksum, so it matches only an identical label.
@@ -49,8 +45,7 @@ enum RestoreReport {
         /// if it kept existing keys whose values differ from the snapshot's.
         var isComplete: Bool {
             let outcomes: [String?] = [AuditRecord.Outcome.ok, .failed].map(\.rawValue)
-            return outcomes.contains(event.audit?.outcome)
-                && !fields.contains { $0.hasPrefix("rejected=") && $0 != "rejected=0" }
+            return outcomes.contains(event.audit?.outcome) && !hasRejectedKeys
         }
 
         /// Whether this end record completes the restore that began with `start`. The two records can come from
@@ -105,5 +100,22 @@ enum RestoreReport {
             starts.append(start)
         }
         return Array(starts.sorted { $0.prefix.count < $1.prefix.count }.prefix(maximumNotes))
+    }
+}
+
+extension AuditRecord.Restore {
+    /// Decodes a record that release 0.6.0 has sent or stored, which has these values only as the `name=value` pairs of
+    /// its target.
+    fileprivate init(oldTarget target: String) {
+        let parts: [Substring] = " \(target)".split(
+            separator: " prefix=", maxSplits: 1, omittingEmptySubsequences: false)
+        func value(_ name: String) -> String? {
+            parts[0].split(separator: " ").first { $0.hasPrefix(name) }.map { String($0.dropFirst(name.count)) }
+        }
+        // A truncated record ends with an ellipsis, which is not part of the prefix.
+        let isTruncated: Bool = target.unicodeScalars.count == AuditRecord.maximumLength
+        self.init(
+            prefix: String(parts.dropFirst().joined().dropLast(isTruncated ? 1 : 0)), partitions: value("partitions="),
+            rejected: value("rejected=") ?? "0" != "0")
     }
 }

@@ -19,17 +19,17 @@ struct SplitClusterReport {
         return divergedNames
     }
 
-    func reasons() -> [Reason] {
+    func reasons() -> [HealthFinding] {
         guard awaitsChoice, let divergenceNote else { return leftBehindReasons }
-        return leftBehindReasons + [Reason(.clusterSplit, divergenceNote)]
+        return leftBehindReasons + [HealthFinding(.clusterSplit, divergenceNote)]
     }
 
-    private var leftBehindReasons: [Reason] {
+    private var leftBehindReasons: [HealthFinding] {
         view.droppedNodes.map { node in
             let evidence: LeftBehind? = view.heartbeats[node.id]?.leftBehind
             let witness: String = evidence?.witness.map(view.name) ?? "A controller"
             let writes: String = evidence?.wasServing == true ? " Both sides may have accepted writes since." : ""
-            return Reason(
+            return HealthFinding(
                 .leftBehind,
                 "\(node.name) was left behind: \(witness) reports a recovery that has continued the cluster without "
                     + "it.\(writes) It has stopped serving and keeps its data, and this status is outdated")

@@ -7,10 +7,10 @@ import KVProtocols
 struct ZoneReport {
     let view: ClusterView
 
-    func reasons() -> [Reason] {
+    func reasons() -> [HealthFinding] {
         guard view.isolatesZones else { return [] }
-        var reasons: [Reason] = view.state.members.filter(\.zone.isEmpty).map {
-            Reason(
+        var reasons: [HealthFinding] = view.state.members.filter(\.zone.isEmpty).map {
+            HealthFinding(
                 .nodeDegraded, "\($0.name) has no zone, which isolate_zones requires. Set its zone and restart it",
                 node: $0.name)
         }
@@ -19,7 +19,7 @@ struct ZoneReport {
         let message: String =
             "Two replicas share a zone in \(Wording.partitions(colocatedCount)), despite isolate_zones. Rebalancing "
             + "separates them when all nodes are up"
-        reasons.append(Reason(.underReplicated, message))
+        reasons.append(HealthFinding(.underReplicated, message))
         return reasons
     }
 

@@ -33,13 +33,13 @@ struct StandbyReport {
             && (standbyContext.electedController != nil || live.contains(where: view.isUnresponsive))
     }
 
-    var reason: Reason {
+    var reason: HealthFinding {
         guard let system = view.clusterMap?.system else {
-            return Reason(
+            return HealthFinding(
                 .controllerStorageFailed, "The controller is blocked, so re-replication is paused. Check its disk")
         }
         guard !hasEnoughRunningReplicas else {
-            return Reason(
+            return HealthFinding(
                 .noController,
                 "No controller is active, because none can save its state or be reached. Re-replication is paused. "
                     + "Check the disks, links and logs of \(Wording.list(system.everyone.map(view.name).sorted()))")
@@ -47,7 +47,7 @@ struct StandbyReport {
         let missing: [String] = system.everyone.filter { view.heartbeats[$0] == nil || !view.detector.isLive($0) }
             .map(view.name)
         let cause: String = missing.isEmpty ? "" : " (no heartbeat from \(missing.joined(separator: ", ")))"
-        return Reason(
+        return HealthFinding(
             .noController,
             "No controller is active\(cause). Re-replication is paused until the missing nodes are back, or kv "
                 + "recover has run")
@@ -65,29 +65,27 @@ struct StandbyReport {
     }
 
     /// The problems that nodes have reported themselves.
-    private static func selfReportedReasons(_ health: HealthDocument) -> [Reason] {
-        zip(health.reasonCodes, zip(health.reasons, health.reasonNodes ?? []))
-            .map { Reason($0, $1.0, node: $1.1) }
-            .filter { [.requestsFailing, .nodeDegraded, .nodeFailed, .linkDown].contains($0.code) }
+    private static func selfReportedReasons(_ health: HealthDocument) -> [HealthFinding] {
+        (health.findings ?? []).filter { [.requestsFailing, .nodeDegraded, .nodeFailed, .linkDown].contains($0.code) }
     }
 
     /// Removes the conclusions that depend on the heartbeats of the nodes in `nodesWithoutHeartbeat`.
     func restrictToPartialView(_ state: inout StateDocument) {
         let names: [String] = nodesWithoutHeartbeat.map(view.name)
         guard !names.isEmpty, view.droppedNodes.isEmpty else { return }
-        let noControllerReason: Reason =
+        let noControllerReason: HealthFinding =
             standbyContext.hostNodeName.map {
-                Reason(.noController, "\($0) cannot reach the controller. Check its links, or query another node")
+                HealthFinding(
+                    .noController, "\($0) cannot reach the controller. Check its links, or query another node")
             } ?? reason
-        let partialViewReason = Reason(
+        let partialViewReason = HealthFinding(
             .partialView,
             "This view is partial, because it lacks the heartbeats of \(Wording.list(names)). The state of the "
                 + "partitions is unknown; kv status --probe tests each node")
-        let reasons: [Reason] = [noControllerReason, partialViewReason] + Self.selfReportedReasons(state.health)
+        let reasons: [HealthFinding] = [noControllerReason, partialViewReason] + Self.selfReportedReasons(state.health)
         state.health.verdict = .degraded
-        state.health.reasons = reasons.map(\.message)
-        state.health.reasonCodes = reasons.map(\.code)
-        state.health.reasonNodes = reasons.map(\.node)
+        state.health.findings = reasons
+        state.health.stopObstacle = nil
         state.health.notes = notes
         state.health.advice = nil
         state.health.alarm = nil

@@ -130,9 +130,10 @@ final class StateStore {
     private func recordSaveFailure(_ error: StorageError) {
         guard persistence.revocationError == nil else { return }
         if saveFailure == nil {
-            events.log(
-                .alarmRaised, .error, "The controller cannot save its state, so re-replication is paused: \(error)",
-                code: .controllerStorageFailed)
+            events.raise(
+                HealthFinding(
+                    .controllerStorageFailed,
+                    "The controller cannot save its state, so re-replication is paused: \(error)"))
         }
         saveFailure = error.description
     }

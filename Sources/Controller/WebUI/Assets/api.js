@@ -1,6 +1,10 @@
 // Calls to the controller that served this page, and what can go wrong with them. All paths are relative, so the page
 // works behind any prefix that a proxy puts before it.
 
+import { Client, StoreError } from "./kvstore.js";
+
+const client = new Client(new URL(".", location.origin + location.pathname), { retry: false });
+
 /** Milliseconds until a call is given up. Longer than any time limit of the cluster itself. */
 const callTimeout = 20_000;
 
@@ -13,107 +17,52 @@ export class Problem extends Error {
   }
 }
 
-/** Keys with an empty or dot segment, or with a character that is misread once a proxy has decoded it. */
-const rewritable = /(?:^|\/)\.{0,2}(?:\/|$)|[\0- \x7f%?#;\\]/;
-
-/** The address of a key below `route`. Browsers and proxies normalize paths, so some keys go into the query. */
-export function keyPath(key, route = "kv") {
-  try {
-    return `${route}/${rewritable.test(key) ? "?key=" : ""}${encodeURIComponent(key)}`;
-  } catch {
-    throw refusal("The key is not valid Unicode", "It contains an unpaired surrogate.");
-  }
-}
-
 /** A problem that the console has found before sending a write. */
 export const refusal = (title, detail) => new Problem({ title, detail, outcome: "not_applied" });
 
-/** A path with its query; parameters that are null, undefined or empty are left out. */
-export function withQuery(path, parameters) {
-  const query = new URLSearchParams();
-  for (const [name, value] of Object.entries(parameters)) {
-    if (value !== null && value !== undefined && value !== "") query.set(name, String(value));
-  }
-  const text = query.toString();
-  return text ? `${path}${path.includes("?") ? "&" : "?"}${text}` : path;
-}
-
-function unreachable(error, writes, timeout) {
-  const late = error?.name === "TimeoutError";
-  return new Problem({
-    title: late ? "Request timed out" : "Cannot reach the controller",
-    detail: late ? `There was no response within ${Math.round(timeout / 1000)} seconds.` : "The connection failed or closed.",
-    outcome: writes ? "unknown" : undefined,
-  });
-}
-
-function problemOf(response, body, text, writes) {
-  const described = body && typeof body === "object" ? body : {};
-  // Without a statement by the cluster only a refusal (4xx) proves that a write did not happen.
-  const assumed = response.status >= 500 ? "unknown" : "not_applied";
-  return new Problem({
-    ...described,
-    title: described.title || response.statusText || `HTTP status ${response.status}`,
-    detail: described.detail || (body ? "" : text.slice(0, 300)),
-    status: response.status,
-    outcome: writes ? (described.outcome ?? assumed) : undefined,
-  });
+/** An error of the client, in the words that the console shows. */
+function problemOf({ code, message, status, outcome, problem }, writes, timeout) {
+  const [title, detail] = {
+    invalid: ["Invalid input", message],
+    no_response: ["Request timed out", `There was no response within ${Math.round(timeout / 1000)} seconds.`],
+    connection_failed: ["Cannot reach the controller", "The connection failed or closed."],
+  }[code] ?? ["Invalid response", `The status is ${status}, but the response is not from the store.`];
+  return new Problem({ title, detail, ...problem, status, outcome: writes ? outcome : undefined });
 }
 
 /**
- * Calls the API and returns {status, headers, body, milliseconds}, body being parsed JSON or null.
- * Throws Problem, or the caller's AbortError when `signal` ends the call. Nothing is ever retried.
+ * Resolves to what `send(client, options)` does, which passes `options` to one call of the client. `size` is that of an
+ * upload. Throws Problem, or the caller's AbortError when `signal` ends the call. Nothing is ever retried.
  */
-export async function call(path, { method = "GET", headers = {}, json, bytes, signal, acceptAnyStatus } = {}) {
-  const writes = method !== "GET";
+export async function withClient({ writes = false, signal, query = {}, size = 0, waitMs = 0 }, send) {
   // An upload gets time for 100 kB a second.
-  const timeout = callTimeout + Math.round((bytes?.length ?? 0) / 100);
-  const limit = AbortSignal.timeout(timeout);
-  const init = {
-    method,
-    headers: { Accept: "application/json", ...headers },
-    cache: "no-store",
-    signal: signal ? AbortSignal.any([signal, limit]) : limit,
-  };
-  if (json !== undefined) {
-    init.headers["Content-Type"] = "application/json";
-    init.body = JSON.stringify(json);
-  } else if (bytes) {
-    init.headers["Content-Type"] = "application/octet-stream";
-    init.body = bytes;
-  }
-  const started = performance.now();
-  let response, text;
+  const timeoutMs = callTimeout + waitMs + Math.round(size / 100);
+  // The cluster keeps its own, shorter time limit, so that it reports an outage early.
+  const parameters = { timeout: null, wait: waitMs ? `${waitMs}ms` : null, ...query };
+  for (const name in parameters) if (parameters[name] === "") parameters[name] = null;
   try {
-    response = await fetch(path, init);
-    text = await response.text();
+    return await send(client, { signal, timeoutMs, query: parameters });
   } catch (error) {
-    if (signal?.aborted) throw error;
-    throw unreachable(error, writes, timeout);
+    signal?.throwIfAborted();
+    throw error instanceof StoreError ? problemOf(error, writes, timeoutMs) : error;
   }
-  let body = null;
-  let readable = true;
-  try {
-    if (text) body = JSON.parse(text);
-  } catch {
-    readable = false;
-  }
-  if (!response.ok && !(acceptAnyStatus && body)) throw problemOf(response, body, text, writes);
-  if (!readable) {
-    throw new Problem({
-      title: "Invalid response",
-      detail: `The status is ${response.status}, but the body is not JSON.`,
-      status: response.status,
-      outcome: writes ? "unknown" : undefined,
-    });
-  }
-  return { status: response.status, headers: response.headers, body, milliseconds: performance.now() - started };
 }
+
+/**
+ * Calls any endpoint and returns {status, headers, body}. Parameters that are null, undefined or empty are left out. A
+ * read with an entity `tag` gets 304 if the result still has that tag after `waitMs`.
+ */
+export const call = (path, { method = "GET", query, json, tag, waitMs, signal, acceptAnyStatus } = {}) =>
+  withClient({ writes: method !== "GET" && method !== "HEAD", signal, query, waitMs }, (client, options) =>
+    client
+      .request(method, path, { ...options, json, headers: tag ? { "If-None-Match": tag } : {} })
+      .catch((error) => (acceptAnyStatus && error.problem ? { body: error.problem } : Promise.reject(error))),
+  );
 
 /** A page of a listing. It fails with `no_partition` if partitions are unavailable, unless the query has `partial`. */
 export async function keysPage(query, signal) {
   try {
-    return (await call(withQuery("keys", query), { signal })).body;
+    return (await call("keys", { query, signal })).body;
   } catch (error) {
     // Nodes of 0.6.0 reject the parameter, and return partial pages without it.
     if (error.code !== "unknown_parameter" || !query.partial) throw error;

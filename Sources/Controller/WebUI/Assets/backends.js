@@ -29,7 +29,7 @@ const measurements = [
   {
     kind: "space",
     title: "Disk space",
-    note: "New writes fill the reusable part (outlined) first.",
+    note: "Free pages and SQLite’s log are reusable (outlined).",
     columns: ["Live", "Reusable", "Per key"],
     bars: (node) => [liveBytes(node), node.bytes_reusable ?? 0],
     texts: (node) => [

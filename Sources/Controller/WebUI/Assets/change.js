@@ -8,10 +8,11 @@ import { button } from "./dom.js";
 import { valueEditor } from "./editor.js";
 import { visible } from "./format.js";
 import { hasEnvelope } from "./internals.js";
+import { bytesOf } from "./kvstore.js";
 import { showNotice, showProblem } from "./notice.js";
 import { read, remove, setExpiry, write } from "./record.js";
 import { toFolder } from "./route.js";
-import { bytesOf, sameBytes } from "./text.js";
+import { sameBytes } from "./text.js";
 import { holds, resultOf, undoButton } from "./undo.js";
 import { confirmDiscard, hasUnsavedChanges, trackChanges } from "./unsaved.js";
 
@@ -94,8 +95,8 @@ async function erase({ shown, answer, reload }, onDeleted) {
 
 /**
  * `shown` is what the view knows of the key; `place` holds its value, `news` what others did, `answer` why a change
- * failed, and `done` the last change. `onDone()` draws the value anew, `reload()` reads it again, `onWritten(body)`
- * hears what a write answered.
+ * failed, and `done` the last change. `onDone()` draws the value anew, `reload()` reads it again, `onWritten(body,
+ * isNew)` hears what a write answered.
  */
 export function changes(view) {
   const { shown, place, answer, done, onDone, reload, onWritten } = view;
@@ -103,13 +104,13 @@ export function changes(view) {
   let editor = null;
   trackChanges(() => shown.editing && editor.isChanged(), signal);
 
-  function edit() {
+  function edit(takesFocus = true) {
     shown.editing = true;
     // A copy would have the stored value, not the edited one.
     if (done.querySelector("form")) done.replaceChildren();
     editor = openEditor(view, { onCancel: cancel, onSaved: saved, onTake: close });
     place.replaceChildren(editor.form);
-    editor.focus();
+    if (takesFocus) editor.focus();
     return editor;
   }
 
@@ -131,6 +132,8 @@ export function changes(view) {
     if (!shown.record) return location.assign(toFolder(folderOf(key)));
     onDone();
     place.querySelector("#edit, #upload")?.focus();
+    // Another client may have changed the key during the edit.
+    await reload();
   }
 
   function offerUndo(title, before, after) {
@@ -142,7 +145,7 @@ export function changes(view) {
     end();
     shown.written = body.acks ? { ...body, milliseconds } : null;
     const [after] = await Promise.all([resultOf(key, change, body, signal), reload()]);
-    onWritten(body);
+    onWritten(body, !before);
     offerUndo(before ? "Saved" : "Created", before, after);
   }
 
@@ -151,5 +154,6 @@ export function changes(view) {
     erase: () => erase(view, (record) => offerUndo("Deleted", record, null)),
     copy: (isRename) => askToCopy(done, shown, isRename),
     compareNow: () => editor.compareNow(),
+    isSaving: () => shown.editing && editor.isSaving(),
   };
 }

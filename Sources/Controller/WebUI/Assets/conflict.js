@@ -4,8 +4,8 @@ import { compare } from "./compare.js";
 import { button, el } from "./dom.js";
 import { describeExpiry } from "./expiry.js";
 import { isExpired } from "./keystate.js";
+import { bytesOf } from "./kvstore.js";
 import { expiryOf } from "./record.js";
-import { bytesOf } from "./text.js";
 
 function titleOf(base, theirs) {
   if (theirs) return "Not saved: another client changed this key";

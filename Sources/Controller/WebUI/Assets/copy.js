@@ -4,10 +4,10 @@ import { refusal } from "./api.js";
 import { button, el, link } from "./dom.js";
 import { visible } from "./format.js";
 import { keyNameForm } from "./keyname.js";
+import { bytesOf } from "./kvstore.js";
 import { showNotice, showProblem } from "./notice.js";
 import { expiryOf, read, rejectRedisStructure, remove, write } from "./record.js";
 import { toKey } from "./route.js";
-import { bytesOf } from "./text.js";
 import { holds } from "./undo.js";
 
 /** Creates `target` from the record that is shown, and returns the source's version. */

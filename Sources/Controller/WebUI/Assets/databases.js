@@ -1,16 +1,13 @@
 // The Redis databases, and the keys of one of them as its clients name them. Nothing here writes.
 
 import { button, el, link } from "./dom.js";
-import { databaseOf, findDatabases, pagesOf, spacesOf } from "./internals.js";
+import { automaticPages, databaseOf, findDatabases, pagesOf, spacesOf } from "./internals.js";
 import { keyList } from "./keylist.js";
 import { cluster } from "./live.js";
 import { showNotice, showProblem } from "./notice.js";
 import { toFolder, toRedis } from "./route.js";
 
 const pause = 120;
-
-/** Databases are found by listing the keys with hash tags, so beyond this many pages that continues only on request. */
-const automaticPages = 20;
 
 const nameOf = (database) => database.slice(1, -1);
 const field = (id, label, props) =>
@@ -50,7 +47,7 @@ function showDatabases(place, signal) {
   });
   const rows = el("tbody");
   const titles = ["Database", "Stored under"].map((title) => el("th", { scope: "col", textContent: title }));
-  const table = el("table", { className: "keys", hidden: true }, el("thead", {}, el("tr", {}, titles)), rows);
+  const table = el("table", { className: "keys databases", hidden: true }, el("thead", {}, el("tr", {}, titles)), rows);
   const status = el("p", { id: "shown", className: "row", aria: { role: "status" } });
   const problems = el("div", { className: "answer", aria: { role: "status" } });
   place.append(
@@ -94,12 +91,11 @@ async function showKeys(place, name, number, signal) {
     if (!space) return showNotice(problems, { tone: "warn", title: "The database is being restored, or is corrupt" });
     let [current, timer] = [null, null];
     const render = () => {
-      const resumes = current === null;
       current?.abort();
       current = new AbortController();
       const prefix = space + filter.value.replaceAll("%", "%25");
-      const options = { base: space, resumes, signal: AbortSignal.any([signal, current.signal]) };
-      list.replaceChildren(...keyList({ prefix }, options));
+      const options = { base: space, signal: AbortSignal.any([signal, current.signal]) };
+      list.replaceChildren(...keyList({ prefix }, options).elements);
     };
     filter.addEventListener("input", () => {
       clearTimeout(timer);

@@ -72,8 +72,12 @@ export function facts(entries) {
  * Keeps one child of `container` per item, in order, reusing those that exist.
  * `create(item)` makes a child, `update(child, item)` brings it up to date.
  */
-export function reconcile(container, items, keyOf, create, update = () => {}) {
+export function reconcile(container, iterable, keyOf, create, update = () => {}) {
+  const items = [...iterable];
   const existing = new Map([...container.children].map((child) => [child.dataset.key, child]));
+  const keys = new Set(items.map((item) => String(keyOf(item))));
+  // Removed first, because moving the later children past them would take their focus.
+  for (const [key, child] of existing) if (!keys.has(key)) child.remove();
   let position = container.firstElementChild;
   for (const item of items) {
     const key = String(keyOf(item));
@@ -87,7 +91,6 @@ export function reconcile(container, items, keyOf, create, update = () => {}) {
     else container.insertBefore(child, position);
     update(child, item);
   }
-  for (const gone of existing.values()) gone.remove();
 }
 
 /** Runs one action at a time for a button. Focus stays where it is. */

@@ -3,8 +3,9 @@
 import { button, el, setText } from "./dom.js";
 import { expiryField } from "./expiry.js";
 import { bytes as size, visible } from "./format.js";
+import { bytesOf } from "./kvstore.js";
 import { showNotice } from "./notice.js";
-import { bytesOf, prettyJson, sameBytes, textOf } from "./text.js";
+import { prettyJson, sameBytes, textOf } from "./text.js";
 import { confirmDiscard } from "./unsaved.js";
 
 const longestText = 1_000_000;

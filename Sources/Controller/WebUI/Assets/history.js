@@ -1,6 +1,6 @@
 // Traffic in time: four charts over one span, with losses of nodes marked in them.
 
-import { call, withQuery } from "./api.js";
+import { call } from "./api.js";
 import { chart } from "./chart.js";
 import { cluster, shouldPoll, watch } from "./live.js";
 import { el, setAttribute, setText } from "./dom.js";
@@ -104,7 +104,7 @@ export function history({ node = null, signal }) {
     const wanted = range;
     try {
       if (shouldPoll()) {
-        const { body } = await call(withQuery("history", { range, node }), { signal });
+        const { body } = await call("history", { query: { range, node }, signal });
         if (wanted !== range) return;
         answer = trimmed(body);
         draw();

@@ -10,14 +10,16 @@ const since = (incident, time) => lasting(time - incident.startsAt);
 const isOutage = (event, kind) => event.kind === kind && event.code === "no_quorum";
 const hasOpenOutage = ({ events }) => events.findLast((event) => event.code === "no_quorum")?.kind === "alarm_raised";
 
-/** The size and total length of an incident's outages, or false if it had none. */
+/** The size, total length and share of keys of an incident's outages; empty if it had none. */
 function outageOf(incident) {
   const events = incident.events.filter((event) => event.code === "no_quorum");
-  if (!events.length) return false;
-  const state = events.some(({ message }) => /^Outage: writes/.test(message)) ? "without writes" : "unavailable";
+  if (!events.length) return [];
+  const state = events.some(({ unreadable, partitions }) => unreadable < partitions) ? "without writes" : "unavailable";
   const text = `${plural(Math.max(...events.map((event) => event.partitions ?? 0)), "partition")} ${state}`;
   const duration = events.reduce((sum, event) => sum + (event.duration_ms ?? 0), 0);
-  return hasOpenOutage(incident) ? text : `${text} for ${lasting(duration)}`;
+  const share = Math.max(...events.map((event) => event.share ?? 0));
+  const keys = share ? [`${Math.max(1, Math.floor(share * 100))}% of the keys`] : [];
+  return [hasOpenOutage(incident) ? text : `${text} for ${lasting(duration)}`, ...keys];
 }
 
 function repairOf(incident) {
@@ -39,9 +41,10 @@ const tell = {
   lost(incident) {
     const { nodes, held, back } = incident;
     const gone = nodes.filter((name) => !back.has(name));
+    const outage = outageOf(incident);
     return [
       `${list(nodes)} went down`,
-      outageOf(incident) || (held && `${plural(held, "replica")} affected`),
+      ...(outage.length ? outage : [held && `${plural(held, "replica")} affected`]),
       repairOf(incident),
       incident.events.some(({ kind }) => kind === "node_replaced") && "replaced by an empty node",
       gone.length
@@ -49,7 +52,7 @@ const tell = {
         : `back after ${since(incident, Math.max(...back.values()))}`,
     ];
   },
-  outage: (incident) => ["Outage", outageOf(incident)],
+  outage: (incident) => ["Outage", ...outageOf(incident)],
   drain(incident) {
     const [name] = incident.nodes;
     const { held, doneAt, endedAt } = incident;
@@ -71,9 +74,9 @@ const tell = {
   },
   start({ events, nodes }) {
     const created = events.some((event) => event.kind === "cluster_created");
-    const place = events.map(({ message }) => / started( on \S+) at map epoch/.exec(message)?.[1]).findLast(Boolean);
+    const place = events[0].node ? ` on ${events[0].node}` : "";
     return [
-      created ? "Cluster created" : `Controller started${place ?? ""}`,
+      created ? "Cluster created" : `Controller started${place}`,
       nodes.length && `${plural(new Set(nodes).size, "node")} ${created ? "joined" : "connected"}`,
     ];
   },
@@ -97,7 +100,7 @@ function begin(event) {
   return {
     kind: isOutage(event, "alarm_raised") ? "outage" : (opens[event.kind] ?? "other"),
     events: [event],
-    nodes: event.node ? [event.node] : [],
+    nodes: event.node && event.kind !== "controller_started" ? [event.node] : [],
     startsAt: at(event),
     held: event.partitions ?? 0,
     back: new Map(),
@@ -185,8 +188,9 @@ export function incidents(events) {
       .map((text) => text.trim());
     const severity = ranks[Math.max(...incident.events.map((event) => ranks.indexOf(event.severity)))] ?? "info";
     const open = incident.kind === "lost" && incident.back.size < incident.nodes.length;
-    // The line of a backend change quotes its last event.
-    const { time } = incident.kind === "backend" ? incident.events.at(-1) : first;
+    // The line of a backend change quotes its last event. An outage may be logged long after its start.
+    const { time: logged, started_at: start } = incident.kind === "backend" ? incident.events.at(-1) : first;
+    const time = start ? new Date(start).toISOString() : logged;
     return {
       id: `${first.time} ${first.id}`,
       day: time,

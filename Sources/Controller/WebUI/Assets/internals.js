@@ -1,7 +1,8 @@
 // The names of the records of Redis databases, which docs/maintainers/redis-internals.md specifies. Listings include them,
 // and applications may use the same hash tags, so most names do not prove that there is a database.
 
-import { call, keyPath, keysPage } from "./api.js";
+import { keysPage, withClient } from "./api.js";
+import { cluster } from "./live.js";
 
 const tag = "\\{[a-z0-9_-]{1,32}\\}";
 const hex = "[0-9a-f]";
@@ -47,7 +48,7 @@ export function skipInternalRecords(cursor) {
 
 /** Yields the pages of a listing. */
 export async function* pagesOf(query, signal) {
-  let cursor = null;
+  let cursor = query.cursor ?? null;
   do {
     const body = await keysPage({ limit: 100, ...query, cursor }, signal);
     cursor = body.next_cursor;
@@ -55,15 +56,11 @@ export async function* pagesOf(query, signal) {
   } while (cursor);
 }
 
-/** The root record with one character for each byte, or null if the database has none. */
+/** The bytes of the root record, or null if the database has none. */
 export async function rootOf(database, signal) {
-  try {
-    const { body } = await call(keyPath(`${database}!root`), { signal });
-    return body.encoding && atob(body.value).startsWith(envelope) ? atob(body.value) : null;
-  } catch (error) {
-    if (error.code === "not_found") return null;
-    throw error;
-  }
+  const key = `${database}!root`;
+  const bytes = (await withClient({ signal }, (client, options) => client.get(key, options)))?.bytes;
+  return bytes && hasEnvelope(key, bytes) ? bytes : null;
 }
 
 /** Whether there are internal records whose names start with the prefix, such as `{jobs}!p/`. */
@@ -112,6 +109,36 @@ export async function* findDatabases(prefix, signal, partial = null) {
   }
 }
 
+/** Databases are found by listing the keys with hash tags, so beyond this many pages that continues only on request. */
+export const automaticPages = 20;
+const searchInterval = 60_000;
+let lastSearch = null;
+
+async function searchBriefly() {
+  const found = [];
+  let pages = 0;
+  try {
+    for await (const { databases, incomplete } of findDatabases(cluster.who.prefix, undefined, true)) {
+      found.push(...databases);
+      if (incomplete) lastSearch = null;
+      if (++pages === automaticPages) break;
+    }
+  } catch {
+    // The result is only a hint, and the views report the failures of their own listings. The next call tries again.
+    lastSearch = null;
+  }
+  return found;
+}
+
+/** The databases that start with the prefix, as far as a short search has found them within the last minute. */
+export async function knownDatabases(prefix) {
+  if (!mayCoverDatabases(prefix)) return [];
+  const scope = cluster.who.prefix;
+  if (lastSearch?.scope !== scope || Date.now() - lastSearch.at > searchInterval)
+    lastSearch = { scope, at: Date.now(), found: searchBriefly() };
+  return (await lastSearch.found).filter((database) => database.startsWith(prefix));
+}
+
 /** The key prefixes of the numbered databases. There are none while the database is being restored. */
 export async function spacesOf(database, signal) {
   const root = await rootOf(database, signal);
@@ -122,7 +149,7 @@ export async function spacesOf(database, signal) {
   const varint = () => {
     let number = 0n;
     for (let shift = 0n, byte = 128; byte >= 128 && offset < root.length; shift += 7n) {
-      byte = root.charCodeAt(offset++);
+      byte = root[offset++];
       number |= BigInt(byte & 127) << shift;
     }
     return number;

@@ -1,19 +1,21 @@
-// One key: its value, and what each of its nodes holds of it, kept up to date while one looks.
+// The pane of one key: its value, which follows changes, and its state on each replica.
 
 import { changes } from "./change.js";
 import { crumbs } from "./crumbs.js";
 import { button, el, link, setData, setText } from "./dom.js";
+import { follow } from "./follow.js";
 import { moment, visible } from "./format.js";
 import { describe, isCutOff, isExpired, marks } from "./keystate.js";
 import { cluster, may, shouldPoll } from "./live.js";
 import { showLocalValue } from "./local.js";
 import { membersPanel } from "./members.js";
 import { showNotice, showProblem } from "./notice.js";
-import { placeOf, read, readFrom, replicasOf } from "./record.js";
+import { changedVersion, placeOf, read, readFrom, replicasOf } from "./record.js";
 import { toFolder, toKey } from "./route.js";
 import { suggest } from "./search.js";
 import { nodeSelector } from "./selector.js";
 import { tracePanel } from "./trace.js";
+import { hasUnsavedChanges } from "./unsaved.js";
 import { valueActions, valueView } from "./value.js";
 
 /** How often the nodes are asked what they hold; no connection is kept for it. */
@@ -27,7 +29,8 @@ async function showSimilar(place, key, signal) {
   place.replaceChildren(...(links.length ? ["Did you mean:", ...links] : []));
 }
 
-export function show(place, { name: key, signal }) {
+/** `onCreated()` is called after the user has created the key. */
+export function showKey(place, { key, signal, onCreated }) {
   /** `record` is undefined while it isn't known and null when there is no value. */
   const shown = {
     key,
@@ -40,7 +43,8 @@ export function show(place, { name: key, signal }) {
     editing: false,
     expired: null,
   };
-  let following = false;
+  const chosen = {};
+  let following = null;
   let latestLoad = 0;
   let finishedLoad = 0;
 
@@ -59,17 +63,13 @@ export function show(place, { name: key, signal }) {
   const similar = el("p", { className: "notice similar" });
   const source = nodeSelector("read-from", signal);
   source.addEventListener("change", reload);
-  const members = membersPanel({ source, signal, onShow: (node) => showLocalValue(below, shown, node) });
+  const members = membersPanel({ source, onShow: (node) => showLocalValue(below, shown, node) });
   place.append(
     head,
     done,
     similar,
-    el(
-      "div",
-      { className: "columns" },
-      el("section", { className: "panel", aria: { "aria-label": "Value" } }, valuePlace, news, answer),
-      members.place,
-    ),
+    el("section", { className: "panel", aria: { "aria-label": "Value" } }, valuePlace, news, answer),
+    members.place,
     below,
   );
 
@@ -81,9 +81,9 @@ export function show(place, { name: key, signal }) {
     done,
     reload,
     onDone: renderValue,
-    onWritten: (body) => {
+    onWritten: (body, isNew) => {
       below.replaceChildren(...[tracePanel(body)].filter(Boolean));
-      members.pulse(body.path);
+      if (isNew) onCreated();
     },
   });
 
@@ -103,29 +103,23 @@ export function show(place, { name: key, signal }) {
     members.render({ replicas, leader: where?.leader, servedBy: record?.servedBy, outside });
   }
 
-  function renderValue() {
+  function renderValue(isLive = false) {
     const { record, editing, problem } = shown;
     if (editing) return;
-    if (record === null && may("write")) return change.edit();
+    if (record === null && may("write")) return change.edit(!isLive && !document.activeElement.closest(".tree"));
     if (!record)
       return valuePlace.replaceChildren(
         el("h2", { textContent: "Value" }),
         el("p", { className: "quiet", textContent: record === null ? "This key does not exist." : "" }),
       );
-    const follow = el("button", {
-      type: "button",
-      id: "follow",
-      textContent: "Follow",
-      title: "Show new versions automatically",
-      aria: { "aria-pressed": String(following) },
-    });
-    follow.addEventListener("click", () => {
-      following = !following;
-      follow.setAttribute("aria-pressed", String(following));
-      if (following) reload();
-    });
-    const actions = valueActions({ key, record, change: may("write") && !problem && change, more: [follow] });
-    valuePlace.replaceChildren(valueView(record), actions);
+    const [earlier, earlierActions] = valuePlace.children;
+    const scrollTop = earlier?.querySelector(".value")?.scrollTop ?? 0;
+    const focused = [...valuePlace.querySelectorAll(".choice button, .value")].indexOf(document.activeElement);
+    const [view, actions] = [valueView(record, chosen), valueActions(shown, may("write") && !problem && change, earlierActions)];
+    if (actions === earlierActions) earlier.replaceWith(view);
+    else valuePlace.replaceChildren(view, actions);
+    view.querySelector(".value").scrollTop = scrollTop;
+    view.querySelectorAll(".choice button, .value")[focused]?.focus({ preventScroll: true });
   }
 
   /** Without enough nodes the newest copy that answers is shown, as what it is. */
@@ -155,8 +149,10 @@ export function show(place, { name: key, signal }) {
     if (!shown.record && !shown.editing && isCutOff(shown)) await showRemains().catch(() => {});
   }
 
-  async function load() {
+  /** `isLive` means that another client's change caused it. */
+  async function load(isLive = false) {
     const thisLoad = ++latestLoad;
+    following?.abort();
     shown.stale = true;
     shown.where = await placeOf(key, signal).catch(() => null);
     const asked = askNodes();
@@ -171,7 +167,8 @@ export function show(place, { name: key, signal }) {
     finishedLoad = thisLoad;
     renderHead();
     renderMembers();
-    if (!shown.problem || !isCutOff(shown)) renderValue();
+    if (!shown.problem || !isCutOff(shown)) renderValue(isLive);
+    if (!shown.problem) followVersion(shown.record?.version ?? null);
     if (shown.problem && !isCutOff(shown)) showProblem(answer, shown.problem);
     similar.hidden = shown.record !== null;
     if (!similar.hidden) showSimilar(similar, key, signal);
@@ -186,8 +183,29 @@ export function show(place, { name: key, signal }) {
     return load();
   }
 
+  function followVersion(version) {
+    following = new AbortController();
+    const readVersion = async (options) => {
+      const latest = await changedVersion(key, version, options);
+      options.signal.throwIfAborted();
+      if (latest === version) return false;
+      announce((version = latest));
+      return true;
+    };
+    // The heading reports a lost quorum or connection.
+    follow(readVersion, AbortSignal.any([signal, following.signal]));
+  }
+
+  /** Shows a new version, or only reports it if it would replace something that the user has entered. */
   function announce(version) {
-    if (following && !shown.editing) return reload();
+    if (!version && isExpired(shown.record)) shown.expired = shown.record.expires_at;
+    // The change is the user's own, or the save finds the conflict.
+    if (change.isSaving()) return;
+    if (!shown.record && !hasUnsavedChanges()) shown.editing = false;
+    if (!shown.editing && !done.querySelector("form")) {
+      news.replaceChildren();
+      return load(true);
+    }
     if (shown.told === version) return;
     shown.told = version;
     const absence = isExpired(shown.record) ? "Expired" : "Deleted";
@@ -203,22 +221,17 @@ export function show(place, { name: key, signal }) {
   }
 
   async function look() {
-    const { record, problem } = shown;
+    const { problem } = shown;
     const loadOfRecord = finishedLoad;
     const replicas = await replicasOf(key, shown.where, signal);
-    // Compared with an older record, the user's own save would look like another client's change.
+    // The response may be older than that of a later load.
     if (loadOfRecord !== latestLoad) return;
     shown.replicas = replicas;
     if (problem) return !shown.replicas.length || isCutOff(shown) ? renderMembers() : reload();
-    const latest =
-      shown.replicas.find((replica) => replica.role === "leader") ??
-      shown.replicas.find((replica) => replica.agrees && replica.state === "ok");
-    if (latest?.node && latest.role === "leader" && shown.where) shown.where.leader = latest.node;
+    const leader = shown.replicas.find((replica) => replica.role === "leader");
+    if (leader && shown.where) shown.where.leader = leader.node;
     renderHead();
     renderMembers();
-    if (!latest || ["unreachable", "damaged"].includes(latest.state)) return;
-    const version = latest.state === "ok" && !latest.deleted ? latest.version : null;
-    if (version !== (record?.version ?? null)) await announce(version);
   }
 
   let looking = false;

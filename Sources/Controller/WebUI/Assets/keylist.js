@@ -1,124 +1,91 @@
-// One listing or search, page by page. The store keeps its keys in order, so a listing is not a sample.
+// The key tree with its summary, its total and its errors. The store keeps its keys in order, so a listing is not a sample.
 
 import { button, el, setText } from "./dom.js";
 import { plural, ranges, visible } from "./format.js";
-import { keyTable } from "./keyrows.js";
-import { countKeys, nextPage, pageSize } from "./listing.js";
+import { knownDatabases } from "./internals.js";
 import { showNotice, showProblem } from "./notice.js";
-import { rememberPosition } from "./position.js";
+import { Tree } from "./tree.js";
+import { handleInput } from "./treeinput.js";
 
-/** Counting scans the keys, so beyond this many it continues only on request. */
-const automaticCount = 3_000;
-
-/** Shows the number of keys with a prefix. Errors go to `problems`. */
-async function showTotal(place, problems, prefix, signal, limit = automaticCount) {
-  try {
-    for await (const { count, done, complete } of countKeys(prefix, signal)) {
-      place.replaceChildren(`${done && complete ? "" : "At least "}${plural(count, "key")} in total.`);
-      if (done || count < limit) continue;
-      const countAll = () => showTotal(place, problems, prefix, signal, Infinity);
-      place.append(button("Count all", countAll, { className: "small" }));
-      return;
-    }
-  } catch (error) {
-    if (!signal.aborted) showProblem(problems, error);
-  }
-}
-
-function summary({ entries, isComplete, missing }, prefix, match) {
+function summary({ root, query: { prefix, delimiter, match }, base }) {
+  const { entries, start, isComplete, missing } = root.state;
   const prefixes = entries.filter((entry) => entry.isPrefix).length;
   const keys = entries.length - prefixes;
   const counts = [prefixes && plural(prefixes, "prefix", "prefixes"), keys && plural(keys, "key")].filter(Boolean);
-  if (counts.length) return `Showing ${isComplete ? "" : "the first "}${counts.join(" and ")}.`;
+  if (counts.length) return `Showing ${isComplete || start ? "" : "the first "}${counts.join(" and ")}.`;
+  if (root.error || start) return "";
   if (missing.size) return "No keys were found in the available partitions.";
   const hint = /[*?]/.test(match) ? " A pattern must match the whole key, including its prefix." : "";
   if (match) return `${isComplete ? `No key matches “${visible(match)}”.` : "No match so far."}${hint}`;
-  return prefix ? `No key starts with “${visible(prefix)}”.` : "There are no keys yet.";
+  if (!isComplete) return "Loading…";
+  const shown = delimiter ? prefix : prefix.slice(base.length);
+  return shown ? `No key starts with “${visible(shown)}”.` : "There are no keys yet.";
+}
+
+/** The progress of a search or of the counts, and the text and action of the button that stops or continues it. */
+function progress({ root, query, counts, totals }) {
+  if (query.match) {
+    const text = `${root.loading ? "Searching… " : ""}${plural(root.state.scanned, "key")} searched.`;
+    if (root.state.isComplete) return [text];
+    return root.loading ? [text, "Stop", () => root.loading.abort()] : [text, "Continue", () => root.loadMore()];
+  }
+  // The server's count includes the internal records of Redis databases, which the tree omits.
+  const [all, ...internal] = totals.map((prefix) => counts.of(prefix));
+  const count = all && internal.every((each) => each?.isDone) && internal.reduce((rest, each) => rest - each.count, all.count);
+  const total = count > 0 ? `${all.isDone ? "" : "At least "}${plural(count, "key")} in total.` : "";
+  if (counts.isRunning && !all?.isDone) return [total || "Counting…", "Stop", () => counts.stop()];
+  const text = counts.error ? `Cannot count: ${counts.error.title}.` : total;
+  return counts.isComplete || counts.isRunning ? [text] : [text, "Count all", () => counts.countAll()];
+}
+
+/** Shows the most important problem of the tree. */
+function showTrouble(place, tree) {
+  const directories = tree.directories();
+  const error = directories.find((directory) => directory.error)?.error;
+  const missing = new Set(directories.flatMap((directory) => [...directory.state.missing]));
+  const print = `${error?.code} ${error?.title} ${[...missing]} ${tree.followError?.title}`;
+  if (place.dataset.shows === print) return;
+  place.dataset.shows = print;
+  const warn = (title, detail, ...actions) => showNotice(place, { tone: "warn", title, detail, actions });
+  const incomplete = "Keys are missing from this list";
+  if (error?.code === "no_partition" && !tree.query.partial) {
+    warn(incomplete, "Some partitions are unavailable.", button("Show available keys", () => tree.refresh(true), { id: "show-available" }));
+  } else if (error) showProblem(place, error);
+  else if (missing.size) warn(incomplete, `${plural(missing.size, "partition")} did not respond: ${ranges(missing)}.`);
+  else if (tree.followError) warn("This list may be out of date", tree.followError.detail);
+  else place.replaceChildren();
 }
 
 /**
- * The elements of the listing for `query`, which is {prefix, delimiter, match}. It starts loading immediately, and
- * shows its keys without `base`. With `resumes`, it returns to where the user left it.
+ * Returns {elements, tree} for `query`, which is {prefix, delimiter, match}, and starts loading. Keys are shown without
+ * `base`. `onChange(tree)` follows each change of the tree, and `onMove(key)` each move of the keyboard to a key.
  */
-export function keyList(query, { base = "", resumes, signal }) {
-  const { prefix, match } = query;
-  const { table, rows, add } = keyTable(query, base, signal);
-  const shown = el("p", { id: "shown", textContent: "Loading…", aria: { role: "status" } });
-  const progress = el("span", { id: "progress" });
-  const toggle = el("button", { type: "button", id: "stop", className: "small" });
-  const total = el("p", { id: "total", className: "row" }, match ? [progress, toggle] : []);
-  const [warning, problems] = [0, 1].map(() => el("div", { className: "answer", aria: { role: "status" } }));
-  const more = el("div", { className: "foot", hidden: true }, button("Show more", loadMore, { id: "more" }));
-  const state = { entries: [], cursor: null, isComplete: false, scanned: 0, missing: new Set(), partial: null };
-  let loading = null;
+export function keyList(query, { base = "", canCheck = false, signal, onChange = () => {}, onMove = () => {} }) {
+  const shown = el("p", { id: "shown", aria: { role: "status" } });
+  const total = el("span", { id: "total" });
+  let onToggle;
+  const toggle = button("", () => void (onToggle(), tree.render()), { id: "stop", className: "small", hidden: true });
+  const title = "List and count again";
+  const refresh = button("↻", () => tree.refresh(), { id: "refresh", className: "small plain", title, ariaLabel: title });
+  const trouble = el("div", { className: "list-notice", aria: { role: "status" } });
+  const tree = new Tree({ ...query }, { base, canCheck, signal, onChange: render });
 
   function render() {
-    const { entries, cursor, isComplete, scanned, missing } = state;
-    more.hidden = !cursor || !entries.length;
-    toggle.hidden = isComplete;
-    setText(toggle, loading ? "Stop" : "Continue");
-    setText(progress, `${loading ? "Searching… " : ""}${plural(scanned, "key")} searched.`);
-    const shownPrefix = query.delimiter ? prefix : prefix.slice(base.length);
-    if (cursor || isComplete || match) setText(shown, summary(state, shownPrefix, match));
-    if (!missing.size) return;
-    const detail = `${plural(missing.size, "partition")} did not respond: ${ranges(missing)}.`;
-    showNotice(warning, { tone: "warn", title: "Keys are missing from this list", detail });
+    const [text, verb = "", action] = progress(tree);
+    setText(shown, summary(tree));
+    setText(total, text);
+    setText(toggle, verb);
+    [toggle.hidden, onToggle] = [!verb, action];
+    showTrouble(trouble, tree);
+    onChange(tree);
   }
 
-  /** Loads pages until there are `count` rows. */
-  async function load(count) {
-    if (loading) return;
-    loading = new AbortController();
-    const stopped = AbortSignal.any([signal, loading.signal]);
-    problems.replaceChildren();
-    try {
-      while (!state.isComplete && state.entries.length < count) {
-        render();
-        const { entries, cursor, missing, scanned } = await nextPage({ ...query, partial: state.partial }, state.cursor, stopped);
-        Object.assign(state, { cursor, isComplete: !cursor, scanned: state.scanned + scanned });
-        for (const partition of missing) state.missing.add(partition);
-        state.entries.push(...entries);
-        add(entries);
-      }
-    } catch (error) {
-      if (error.code === "no_partition" && !state.partial) offerAvailableKeys(count);
-      else if (!stopped.aborted) showProblem(problems, error).scrollIntoView({ block: "nearest" });
-      setText(shown, "");
-    }
-    loading = null;
-    render();
-  }
-
-  function offerAvailableKeys(count) {
-    const accept = () => {
-      state.partial = true;
-      load(count);
-    };
-    const actions = [button("Show available keys", accept, { id: "show-available" })];
-    const notice = { tone: "warn", title: "Keys are missing from this list", detail: "Some partitions are unavailable.", actions };
-    showNotice(problems, notice).scrollIntoView({ block: "nearest" });
-  }
-
-  function loadMore() {
-    return load(state.entries.length + (match ? pageSize : 1));
-  }
-
-  async function start(earlier) {
-    state.partial = earlier?.state.partial;
-    if (earlier && match) {
-      // Repeating a search can take long. The previews show which of its keys were deleted.
-      Object.assign(state, earlier.state);
-      add(state.entries);
-    }
-    await (earlier ? load(Math.max(earlier.state.entries.length, match ? 0 : 1)) : loadMore());
-    if (signal.aborted) return;
-    earlier?.scrollBack();
-    const hasMore = state.cursor || state.entries.some((entry) => entry.isPrefix);
-    if (hasMore && !match && !state.missing.size) showTotal(total, problems, prefix, signal);
-  }
-
-  toggle.addEventListener("click", () => (loading ? loading.abort() : loadMore()));
-  const earlier = rememberPosition(query, state, rows, signal);
-  start(resumes ? earlier : null);
-  return [warning, problems, el("div", { className: "list-summary quiet" }, shown, total), table, more];
+  handleInput(tree, onMove);
+  tree.root.loadMore();
+  knownDatabases(query.prefix).then((found) => {
+    tree.totals = [query.prefix, ...found.map((database) => `${database}!`)];
+    tree.render();
+  });
+  const head = el("div", { className: "list-summary quiet" }, shown, refresh);
+  return { elements: [trouble, head, tree.place, el("div", { className: "list-summary foot quiet" }, total, toggle)], tree };
 }

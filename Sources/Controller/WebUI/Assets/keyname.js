@@ -2,7 +2,7 @@
 
 import { el, whileBusy } from "./dom.js";
 
-const longestKey = 480;
+export const longestKey = 480;
 
 /** Returns {form, field}. `more` are further buttons. */
 export function keyNameForm({ id, label, verb, onSubmit, more = [] }) {

@@ -1,65 +1,62 @@
-// The table of a key list.
+// Draws the rows of the key tree.
 
-import { el, link } from "./dom.js";
-import { bytes, lasting, moment, oneLine, visible } from "./format.js";
-import { nextPage } from "./listing.js";
+import { el, link, setAttribute, setData, setText } from "./dom.js";
+import { bytes, lasting, moment, number, oneLine, plural, visible } from "./format.js";
 import { serverNow } from "./record.js";
 import { toFolder, toKey } from "./route.js";
 
-function cells({ isPrefix, value, encoding, size, expires_at: expires, redis, remark }) {
-  const kind = isPrefix ? "prefix" : encoding ? (redis?.summary ?? "binary") : value === "" ? "empty" : "";
-  const note = remark ?? kind;
-  return [
-    el("td", { className: "preview", textContent: note || oneLine(value ?? ""), data: { note: note !== "" } }),
-    el("td", { className: "number", textContent: size === undefined ? "" : bytes(size) }),
-    el("td", {
-      className: "number quiet",
-      textContent: expires ? `in ${lasting(expires - serverNow())}` : "",
-      title: expires ? moment(expires) : "",
-    }),
-  ];
-}
+/** The buttons of the rows that stand for entries that are not loaded. */
+const gaps = { earlier: "Show from the first key", more: "Show more", loading: "Loading…" };
 
-/** Loads the values of a search's rows once they are visible. */
-function previewLoader(signal) {
-  async function fill(row) {
-    observer.unobserve(row);
-    const { key } = row.dataset;
-    const entry = await nextPage({ prefix: key, limit: 1, partial: true }, null, signal).then(
-      ({ entries: [first], missing }) =>
-        first?.key === key ? first : { remark: missing.length ? "unavailable" : "deleted" },
-      () => ({ remark: "unavailable" }),
-    );
-    // The link stays, because it may have the focus.
-    for (const cell of [...row.cells].slice(1)) cell.remove();
-    row.append(...cells(entry));
-  }
-  const observer = new IntersectionObserver((changes) => {
-    for (const { isIntersecting, target } of changes) if (isIntersecting) fill(target);
-  });
-  signal.addEventListener("abort", () => observer.disconnect());
-  return observer;
-}
-
-/** Returns {table, rows, add(entries)}. Keys are shown without `base`. */
-export function keyTable({ delimiter, match }, base, signal) {
-  const rows = el("tbody");
-  const titles = ["Key", "Value", "Size", "Expires"].map((title, index) =>
-    el("th", { scope: "col", className: index > 1 ? "number" : "", textContent: title }),
+export const tableHead = () =>
+  el(
+    "thead",
+    {},
+    el("tr", {}, ["Key", "Value", "Size", "Expires"].map((title, index) =>
+      el("th", { scope: "col", className: index > 1 ? "number" : "", textContent: title }))),
   );
-  const table = el("table", { className: "keys", hidden: true }, el("thead", {}, el("tr", {}, titles)), rows);
-  const previews = match ? previewLoader(signal) : null;
 
-  function add(entries) {
-    for (const entry of entries) {
-      const { key, isPrefix } = entry;
-      const name = link(visible(key.slice(base.length) || key), isPrefix ? toFolder(key, delimiter) : toKey(key));
-      const props = { className: isPrefix ? "prefix" : "", data: { key } };
-      const row = el("tr", props, el("th", { scope: "row" }, name), cells(entry));
-      rows.append(row);
-      previews?.observe(row);
-    }
-    table.hidden = rows.childElementCount === 0;
+/** `row` is {kind, depth, name, entry}. The row itself takes the focus, so Tab passes the whole tree in one step. */
+export function createRow({ kind, depth, name, entry }, { delimiter, canCheck }) {
+  const first = el("div", { className: "name" });
+  first.style.setProperty("--depth", depth);
+  const row = el("tr", { className: kind, aria: { "aria-level": depth + 1 } }, el("th", { scope: "row" }, first));
+  const control = (tag, props) => el(tag, { tabIndex: -1, ...props });
+  if (kind in gaps) {
+    const props = { type: "button", className: "small plain", textContent: gaps[kind], disabled: kind === "loading" };
+    first.append(control("button", { ...props, ...(depth === 0 && { id: kind }) }));
+  } else if (kind === "prefix") {
+    const title = "Show only this directory";
+    first.append(
+      el("span", { className: "twist" }),
+      link(visible(name), toFolder(entry.key, delimiter), { tabIndex: -1, title: visible(entry.key) }),
+      el("span", { className: "count quiet" }),
+      control("button", { type: "button", className: "enter small plain", textContent: "→", title, ariaLabel: title }),
+    );
+  } else {
+    const box = canCheck ? control("input", { type: "checkbox", ariaLabel: `Select ${visible(name)}` }) : el("span");
+    first.append(box, link(visible(name), toKey(entry.key), { tabIndex: -1, title: visible(entry.key) }));
   }
-  return { table, rows, add };
+  row.append(...["preview", "number", "number quiet"].map((className) => el("td", { className })));
+  return row;
+}
+
+export function updateRow(row, { kind, entry }, { isSelected, isOpen, isChecked, count }) {
+  setAttribute(row, "aria-selected", isSelected);
+  if (!entry) return;
+  const { value, encoding, size, expires_at: expires, redis, remark, isAbsent = false } = entry;
+  const [first, preview, sizeCell, expiry] = row.cells;
+  const note = isAbsent ? "does not exist" : (remark ?? (encoding ? (redis?.summary ?? "binary") : value === "" ? "empty" : ""));
+  setData(row, "absent", isAbsent);
+  setText(preview, note || oneLine(value ?? ""));
+  setData(preview, "note", note !== "");
+  if (kind === "prefix") {
+    setAttribute(row, "aria-expanded", isOpen);
+    setText(first.querySelector(".count"), !count ? "" : count.isDone ? plural(count.count, "key") : `${number(count.count)}+ keys`);
+    return;
+  }
+  Object.assign(first.querySelector("input") ?? {}, { checked: isChecked, disabled: isAbsent });
+  setText(sizeCell, size === undefined ? "" : bytes(size));
+  setText(expiry, expires ? `in ${lasting(expires - serverNow())}` : "");
+  if (expires) setAttribute(expiry, "title", moment(expires));
 }

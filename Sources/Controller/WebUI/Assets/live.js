@@ -1,6 +1,6 @@
 // What the page knows of the cluster: pushed by the controller over one connection, asked for while there is none.
 
-import { call, withQuery } from "./api.js";
+import { call } from "./api.js";
 
 const keptEvents = 1_000;
 
@@ -20,6 +20,14 @@ export const cluster = {
 
 /** Whether `cluster` is out of date, so that no view may present it as the current state. */
 export const isDisconnected = () => ["away", "unauthorized"].includes(cluster.connection);
+
+/** The cluster's problems: [{code, node, severity, message}]. A controller of release 0.6.0 sends only their parts. */
+export function findings() {
+  const { findings: all, reasons = [], reason_codes: codes = [], reason_nodes: nodes = [] } = cluster.health ?? {};
+  return all ?? reasons.map((message, index) => ({ code: codes[index], node: nodes[index], message }));
+}
+
+export const hasFinding = (wanted) => findings().some(({ code }) => code === wanted);
 
 /** Whether views may send background requests. With a rejected token, each one would open a sign-in prompt. */
 export const shouldPoll = () => !document.hidden && cluster.connection !== "unauthorized";
@@ -106,7 +114,7 @@ export async function loadEvents() {
   try {
     for (let more = true; more; ) {
       const first = lastEvent === null;
-      const { body } = await call(withQuery("events", { limit: first ? wantedEvents : keptEvents, after: lastEvent }));
+      const { body } = await call("events", { query: { limit: first ? wantedEvents : keptEvents, after: lastEvent } });
       addEvents(body.events);
       lastEvent = body.events.at(-1)?.id ?? lastEvent;
       more = !first && body.events.length === keptEvents;

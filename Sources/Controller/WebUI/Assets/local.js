@@ -2,9 +2,10 @@
 
 import { compare } from "./compare.js";
 import { el, panel } from "./dom.js";
+import { bytesOf } from "./kvstore.js";
 import { showProblem } from "./notice.js";
 import { readFrom } from "./record.js";
-import { bytesOf, printable } from "./text.js";
+import { printable } from "./text.js";
 import { valueView } from "./value.js";
 
 /** Shows the local value on `node`, next to `record` if their versions differ. */

@@ -5,6 +5,7 @@ import { signIn, startLive } from "./connection.js";
 import { byId, el, setAttribute, setData, setText } from "./dom.js";
 import { visible } from "./format.js";
 import { startIdentity } from "./identity.js";
+import { knownDatabases } from "./internals.js";
 import { cluster, isDisconnected, watch, whoKnown } from "./live.js";
 import { parse, toFolder } from "./route.js";
 import { startSearch } from "./search.js";
@@ -17,7 +18,7 @@ const views = {
   all: () => import("./keys.js"),
   keys: () => import("./keys.js"),
   colon: () => import("./keys.js"),
-  key: () => import("./key.js"),
+  key: () => import("./keys.js"),
   redis: () => import("./databases.js"),
   nodes: () => import("./nodes.js"),
   node: () => import("./node.js"),
@@ -37,7 +38,9 @@ const connections = {
 /** A state is spoken when it has lasted this long, so that short ones stay silent. */
 const spokenAfter = 1_000;
 
-let leave = null;
+/** The view that is shown. Its `update(route)`, if it has one, shows another address and returns whether it could. */
+let current = null;
+let latestRoute = null;
 
 /** The module of a view; while the controller is away, one that was never shown may be missing. */
 async function load(view) {
@@ -51,18 +54,21 @@ async function load(view) {
 }
 
 async function showView(first) {
-  const { view, name, match } = parse(location.hash);
+  const route = (latestRoute = parse(location.hash));
   const place = byId("view");
-  leave?.abort();
   // An open question is about the view that ends here.
   byId("dialog").close();
-  leave = new AbortController();
-  const { signal } = leave;
-  const show = await load(view);
-  if (signal.aborted) return;
-  place.replaceChildren();
-  show(place, { view, name, match, signal });
-  const section = sections[view] ?? view;
+  const show = await load(route.view);
+  if (route !== latestRoute) return;
+  if (show !== current?.show || !current.update?.(route)) {
+    current?.ended.abort();
+    place.replaceChildren();
+    const ended = new AbortController();
+    const update = show(place, { ...route, signal: ended.signal });
+    current = { show, ended, update: typeof update === "function" ? update : null };
+  }
+  const section = sections[route.view] ?? route.view;
+  showRedisTab(section);
   for (const link of byId("views").querySelectorAll("a")) {
     if (link.dataset.view === section) link.setAttribute("aria-current", "page");
     else link.removeAttribute("aria-current");
@@ -72,6 +78,15 @@ async function showView(first) {
   window.scrollTo(0, 0);
   // Somebody who uses the keyboard or listens goes on at the new heading.
   if (!place.contains(document.activeElement)) place.querySelector("h1")?.focus({ preventScroll: true });
+}
+
+async function showRedisTab(section) {
+  if (section === "redis") byId("to-redis").hidden = false;
+  else if (cluster.connection !== "unauthorized") {
+    const route = latestRoute;
+    const databases = await knownDatabases(cluster.who.prefix);
+    if (route === latestRoute) byId("to-redis").hidden = databases.length === 0;
+  }
 }
 
 function renderHeader() {

@@ -118,10 +118,12 @@ export function show(place, { name, signal }) {
     panels.hidden = !node;
     if (!node) return;
     const age = node.state === "down" ? " when last seen" : "";
+    // A controller that started after the node failed has no figures for it.
+    const hasReported = node.last_heartbeat_ms_ago !== null && (node.bytes_on_disk > 0 || node.state !== "down");
     figures.replaceChildren(
       facts([
-        [`Keys${age}`, keysOf(node)],
-        [`On disk${age}`, bytes(node.bytes_on_disk)],
+        [`Keys${age}`, hasReported ? keysOf(node) : null],
+        [`On disk${age}`, hasReported ? bytes(node.bytes_on_disk) : null],
         ["Reusable", node.bytes_reusable ? bytes(node.bytes_reusable) : null],
         ["Reserved", node.bytes_reserved ? bytes(node.bytes_reserved) : null],
         [`Free${age}`, node.bytes_free === undefined ? null : bytes(node.bytes_free)],

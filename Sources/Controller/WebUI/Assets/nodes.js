@@ -1,6 +1,6 @@
 // All nodes in one table: the same figure of each lies below the other.
 
-import { call, withQuery } from "./api.js";
+import { call } from "./api.js";
 import { backends } from "./backends.js";
 import { conversions } from "./conversions.js";
 import { el, link, reconcile, setAttribute, setData, setText, svg } from "./dom.js";
@@ -24,7 +24,7 @@ const columns = [
   ["Keys", (node) => (node.state === "down" ? "–" : keysOf(node)), true],
   ["Replicas", (node) => number(node.replicas), true],
   ["Leaders", (node) => number(node.leading), true],
-  ["Data", (node) => (node.state === "down" ? "–" : bytes(node.bytes_on_disk)), true],
+  ["On disk", (node) => (node.state === "down" ? "–" : bytes(node.bytes_on_disk)), true],
   [
     "Disk used",
     (_, traffic) => (last(traffic.disk) === undefined ? "" : `${Math.round(last(traffic.disk) * 100)}%`),
@@ -113,7 +113,7 @@ export function show(place, { signal }) {
     while (!signal.aborted) {
       for (const { name } of shouldPoll() ? cluster.nodes : []) {
         try {
-          const { body } = await call(withQuery("history", { range: "15m", node: name }), { signal });
+          const { body } = await call("history", { query: { range: "15m", node: name }, signal });
           traffic.set(name, body.series);
         } catch {
           // The banner reports a lost connection, and the next round tries again.

@@ -21,7 +21,9 @@ export function show(place, { signal }) {
   const notes = el("ul", { id: "notes", aria: { "aria-label": "Notes" } });
   const alarm = alarmLine();
   const advice = adviceList();
-  const head = el("header", { className: "sentence" }, title, detail, notes, alarm.place, advice.place);
+  const summary = el("summary");
+  const more = el("details", { id: "more" }, summary, advice.others, alarm.place, notes);
+  const head = el("header", { className: "sentence" }, title, detail, advice.next, more);
   const figures = el("div", { className: "figures" });
   const policy = panel("Replication", { className: "policy" }, figures);
   const happened = el("ol", { className: "incidents" });
@@ -50,8 +52,12 @@ export function show(place, { signal }) {
     shown = String(entries);
     alarm.render();
     advice.render();
-    // The alarm says the same of the same nodes, and more.
-    detail.hidden = !alarm.place.hidden;
+    const hasSteps = !advice.others.hidden || !alarm.place.hidden;
+    setText(summary, hasSteps ? "Other steps and details" : "Details");
+    more.hidden = !hasSteps && notes.hidden;
+    // Without an incident there is nothing to distract from, so the notes are not folded away.
+    const isCalm = ["ok", "idle"].includes(now.tone);
+    if (summary.hidden !== isCalm) more.open = summary.hidden = isCalm;
     if (told === cluster.events) return;
     told = cluster.events;
     // Frequent prefix deletes or flushes must not push an outage off this short list.

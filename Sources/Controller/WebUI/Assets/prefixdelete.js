@@ -1,6 +1,6 @@
 // Deletes all keys with a prefix, after showing how many there are.
 
-import { call, withQuery } from "./api.js";
+import { call } from "./api.js";
 import { question } from "./dialog.js";
 import { button, el, setText } from "./dom.js";
 import { plural, shellQuoted, visible } from "./format.js";
@@ -41,7 +41,7 @@ async function confirmed(place, prefix, isDatabase, signal) {
   // One request counts for about a second, which is enough to show the scale.
   // As a dry run, it also fails if the server would reject the delete.
   const query = { prefix, timeout, dry_run: true, cursor: isDatabase ? firstValue(prefix) : null };
-  const { body } = await call(withQuery("keys", query), { method: "DELETE", signal });
+  const { body } = await call("keys", { query, method: "DELETE", signal });
   if (!body.count && !body.next_cursor && !isDatabase) {
     showNotice(place, { tone: "idle", title: "There are no keys to delete" });
     return false;
@@ -75,13 +75,13 @@ export async function deletePrefix(place, prefix, signal) {
     for (const [pass, start] of (isDatabase ? [firstValue(prefix), null] : [null]).entries()) {
       cursor = start;
       do {
-        const { body } = await call(withQuery("keys", { prefix, timeout, cursor }), { method: "DELETE" });
+        const { body } = await call("keys", { query: { prefix, timeout, cursor }, method: "DELETE" });
         [count, cursor] = [count + (pass === 0 ? body.count : 0), body.next_cursor];
         setText(box.querySelector(".notice-title"), `Deleting… ${plural(count, "key")} so far`);
       } while (cursor && !isStopped && !signal.aborted);
       if (cursor) break;
     }
-    if (isDatabase && !cursor && (await call(withQuery("count", { prefix, timeout }), { signal })).body.count) {
+    if (isDatabase && !cursor && (await call("count", { query: { prefix, timeout }, signal })).body.count) {
       const detail = "Its remaining collections may be corrupt. Stop its clients and delete it again.";
       return showNotice(place, { tone: "warn", title: "Clients wrote to the database during the delete", detail });
     }

@@ -2,12 +2,13 @@
 
 import { button, el, link, panel, whileBusy } from "./dom.js";
 import { lasting, moment, plural, visible } from "./format.js";
+import { bytesOf } from "./kvstore.js";
 import { cluster, may, watch } from "./live.js";
 import { showNotice, showProblem } from "./notice.js";
 import { expiryOf, placeOf, read, write } from "./record.js";
 import { toFlatList, toFolder, toKey } from "./route.js";
 import { nodeSelector } from "./selector.js";
-import { bytesOf, printable, shownBytes } from "./text.js";
+import { printable, shownBytes } from "./text.js";
 import { resultOf, undoButton } from "./undo.js";
 
 const field = (tag, id, label, props) =>

@@ -1,7 +1,8 @@
 // Reads and writes one key by way of the nodes that hold it.
 
-import { call, keyPath, refusal, withQuery } from "./api.js";
+import { call, Problem, refusal, withClient } from "./api.js";
 import { hasEnvelope } from "./internals.js";
+import { keyPath } from "./kvstore.js";
 import { described } from "./redis.js";
 
 /** How long the first node may be silent until a second one is asked as well. */
@@ -42,7 +43,7 @@ export function ask(path, parameters, nodes, signal) {
     const next = () => {
       if (!rest.length || ended.signal.aborted) return;
       const timer = setTimeout(next, patience);
-      call(withQuery(path, { ...parameters, node: rest.shift() }), { signal: both }).then(
+      call(path, { query: { ...parameters, node: rest.shift() }, signal: both }).then(
         (answer) => finish(resolve, answer),
         (error) => {
           clearTimeout(timer);
@@ -60,7 +61,7 @@ export function ask(path, parameters, nodes, signal) {
 }
 
 /** Where a key lives: {partition, leader, replicas, ...}. */
-export const placeOf = async (key, signal) => (await call(withQuery("map", { key }), { signal })).body;
+export const placeOf = async (key, signal) => (await call("map", { query: { key }, signal })).body;
 
 /** Whom to ask about a key, the best first. */
 export const askable = (place) => [...new Set([place?.leader, ...(place?.replicas ?? [])].filter(Boolean)), null];
@@ -87,6 +88,18 @@ export async function read(key, place, signal, node = "") {
   return described(await readKey(key), readKey, signal);
 }
 
+/** The key's version, or null if it is absent. With `waitMs`, it waits for one that differs from `version`. */
+export async function changedVersion(key, version, { waitMs, signal }) {
+  try {
+    const { headers } = await call(keyPath(key), { method: "HEAD", tag: version && `"${version}"`, waitMs, signal });
+    // A proxy may add to an ETag, or remove it.
+    return headers.get("ETag")?.match(/\d+\.\d+\.\d+/)?.[0] ?? version;
+  } catch (error) {
+    if (error.status === 404) return null;
+    throw error;
+  }
+}
+
 /** What one node itself holds; may be older than the latest value. */
 export async function readFrom(key, node, signal) {
   const readKey = (name) => readLocal(name, node, signal);
@@ -95,7 +108,7 @@ export async function readFrom(key, node, signal) {
 }
 
 async function readLocal(key, node, signal) {
-  const { body } = await call(withQuery(keyPath(key), { consistency: "local", node }), { signal });
+  const { body } = await call(keyPath(key), { query: { consistency: "local", node }, signal });
   return { ...body, servedBy: node };
 }
 
@@ -123,9 +136,6 @@ export function rejectRedisStructure(key, bytes) {
   );
 }
 
-/** Condition for a change: the version that was seen, or that there was none. */
-const condition = (version) => (version ? { "If-Match": `"${version}"` } : { "If-None-Match": "*" });
-
 /** The expiry of a write that keeps that of `record`. */
 export const expiryOf = (record) => (record?.expires_at ? { at: record.expires_at } : null);
 
@@ -137,9 +147,12 @@ export async function write(key, { bytes, version, expiry, leader }) {
   rejectRedisStructure(key, bytes);
   if (expiry?.at <= serverNow()) throw refusal("The expiry time has passed", "The value would be deleted immediately.");
   const parameters = { node: leader, trace: true, ttl: expiry?.ttl, expires_at: expiry?.at };
+  const put = (client, options) => client.put(key, bytes, { ...options, ifVersion: version ?? undefined, ifAbsent: !version });
   for (;;) {
     try {
-      return await call(withQuery(keyPath(key), parameters), { method: "PUT", headers: condition(version), bytes });
+      const started = performance.now();
+      const body = await withClient({ writes: true, query: parameters, size: bytes.length }, put);
+      return { body, milliseconds: performance.now() - started };
     } catch (error) {
       const isLeaderGone = ["unknown_node", "node_unreachable"].includes(error.code) && error.outcome === "not_applied";
       if (!isLeaderGone || !parameters.node) throw error;
@@ -150,11 +163,12 @@ export async function write(key, { bytes, version, expiry, leader }) {
 
 /** Changes only the expiry, without uploading the value. Without `ttl`, the key never expires. */
 export async function setExpiry(key, version, ttl) {
-  const request = ttl ? { method: "PUT", json: { ttl } } : { method: "DELETE" };
-  return call(keyPath(key, "ttl"), { ...request, headers: condition(version) });
+  const set = (client, options) => client.setTtl(key, ttl || null, { ...options, ifVersion: version });
+  const changed = await withClient({ writes: true }, set);
+  if (!changed) throw new Problem({ title: "The key was deleted", code: "condition_failed", outcome: "not_applied" });
+  return { body: { version: changed } };
 }
 
 /** Deletes a key if it still has `version`. */
-export async function remove(key, version) {
-  return call(keyPath(key), { method: "DELETE", headers: condition(version) });
-}
+export const remove = (key, version) =>
+  withClient({ writes: true }, (client, options) => client.delete(key, { ...options, ifVersion: version }));

@@ -20,6 +20,7 @@ export const toList = (view, prefix, match = "") =>
 export const toFolder = (prefix, delimiter = "/") => toList(delimiter === ":" ? "colon" : "keys", prefix);
 export const toFlatList = (prefix) => toList("all", prefix);
 export const toKey = (key) => safely(() => `#/key/${encodeURIComponent(key)}`);
+export const toUsage = (prefix) => toList("usage", prefix);
 export const toRedis = (name) => `#/redis/${path(name)}`;
 export const toNode = (name) => `#/nodes/${encodeURIComponent(name)}`;
 

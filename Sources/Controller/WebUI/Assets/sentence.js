@@ -1,7 +1,7 @@
-// What clients feel, in one sentence, and what is being done about it, in a second one.
+// The cluster's state in two sentences: what is unavailable, and why.
 
 import { clock, list, number, plural } from "./format.js";
-import { cluster, isDisconnected, tell } from "./live.js";
+import { cluster, findings, hasFinding, isDisconnected, tell } from "./live.js";
 
 const patience = 1_000;
 
@@ -53,25 +53,37 @@ function otherWork() {
     });
 }
 
-/** The codes of reasons that the other sentences and the alarm already cover. */
+/** The codes of findings that the headline and the sentence below it already cover. */
 const toldElsewhere = ["mass_failure", "under_replicated", "node_down", "node_waiting"];
 
-/** Reasons of the controller that the other sentences don't tell, such as a full disk or clocks that differ. */
-function otherReasons() {
-  const { reasons: texts = [], reason_codes: codes = [], reason_nodes: names = [] } = cluster.health;
-  const isShown = (_, index) => !toldElsewhere.includes(codes[index]);
-  const shown = texts.filter(isShown);
-  // The reasons contain only the first problem of each node.
-  const quoted = cluster.nodes.filter((node) => names.filter(isShown).includes(node.name));
-  const conditions = (cluster.health.conditions ?? []).filter(
-    ({ node, code }) => !quoted.some((each) => each.name === node && each.reason_codes?.[0] === code),
-  );
-  const reasons = [
-    ...shown,
-    ...conditions.map(({ node, message }) => `${node}: ${message}`),
-    ...(cluster.health.notes ?? []),
-  ];
-  return [...new Set(reasons.map((reason) => `${reason.replace(/\.$/, "")}.`))];
+/** The codes of findings that are effects of other findings. */
+const effects = ["no_quorum", "no_leader", "no_controller", "partial_view"];
+
+const asSentence = (text) => `${text.replace(/\.$/, "")}.`;
+
+/** The remaining problems, such as a full disk or clock skew: causes before effects, and the most severe first. */
+function otherProblems() {
+  const shown = findings().filter(({ code }) => !toldElsewhere.includes(code));
+  // A finding quotes only the first problem of its node.
+  const quoted = cluster.nodes.filter(({ name }) => shown.some(({ node }) => node === name));
+  const conditions = (cluster.health.conditions ?? [])
+    .filter(({ node, code }) => !quoted.some((each) => each.name === node && each.reason_codes?.[0] === code))
+    .map((condition) => ({ ...condition, message: `${condition.node}: ${condition.message}` }));
+  const rank = ({ code, severity }) => (effects.includes(code) ? 2 : severity === "error" ? 0 : 1);
+  return [...shown, ...conditions].sort((one, other) => rank(one) - rank(other));
+}
+
+const notesOf = (problems) => [
+  ...new Set([...problems.map(({ message }) => message), ...(cluster.health.notes ?? [])].map(asSentence)),
+];
+
+/** The nodes that send no heartbeats, as a clause; empty if there are none. */
+function silence() {
+  const names = cluster.nodes.filter(({ state }) => state === "down").map(({ name }) => name);
+  if (!names.length) return "";
+  // Without a controller, a node cannot tell the failure of its peers from its own isolation.
+  if (hasFinding("no_controller")) return `this node cannot reach ${list(names)}`;
+  return `${list(names)} ${names.length === 1 ? "is" : "are"} down`;
 }
 
 /** The policy in force and what the cluster survives now, as terms and values. */
@@ -85,7 +97,7 @@ export function policyFacts() {
       (zones === undefined ? "" : zones ? ` or ${plural(zones, "zone failure")}` : ", but no zone failure")
     : "no node failure";
   return [
-    ["Replicas", policy.replicas],
+    ["Replication factor", policy.replicas],
     ["Write quorum", policy.write_quorum],
     ["Read quorum", policy.read_quorum],
     ["Set by", policy.source === "command" ? "kv policy" : earlier],
@@ -123,18 +135,16 @@ function outage({ reads, writes }, total) {
   return `Writes fail in ${share(writes)}. ${reads ? `Reads fail in ${number(reads)} of them.` : "Reads work."}`;
 }
 
-/** The first sentence below the headline while all requests work. */
-function replication(away) {
-  const { health, partitions, nodes } = cluster;
-  const wanted = Math.max(...partitions.map((partition) => partition.members.length));
+/** The sentence below the headline while all requests work; empty if no replica and no node is missing. */
+function replication(cause) {
+  const { health, partitions } = cluster;
   const short = health.partitions.under_replicated;
-  const down = `${list([...away])} ${away.size === 1 ? "is" : "are"} down`;
   if (short) {
     const which = `${number(short)} of ${plural(partitions.length, "partition")} ${short === 1 ? "is" : "are"}`;
-    return `${which} under-replicated${away.size ? ` because ${down}` : ""}.`;
+    return `${which} under-replicated${cause ? ` because ${cause}` : ""}.`;
   }
-  if (away.size) return `${down}. Every key has ${plural(wanted, "replica")} on the remaining nodes.`;
-  return `${plural(nodes.length, "node")}, ${plural(partitions.length, "partition")}.`;
+  const wanted = Math.max(...partitions.map((partition) => partition.members.length));
+  return cause && `Every key has ${plural(wanted, "replica")}, although ${cause}.`;
 }
 
 const verdicts = { ok: "Healthy", starting: "Starting", degraded: "Degraded", failed: "Failed" };
@@ -147,8 +157,13 @@ export function sentence() {
   const { health, partitions } = cluster;
   if (isDisconnected()) return disconnected();
   if (!health) return { tone: "idle", label: "", title: "Connecting to the controller…", detail: "" };
-  if (health.reason_codes?.includes("partial_view"))
-    return { tone: "warn", label: "Partial view", title: "Cluster state unknown.", detail: "", notes: otherReasons() };
+  const problems = otherProblems();
+  // The first problem becomes the cause where no node is down, and the others remain as notes.
+  const firstProblem = () => (problems.length ? asSentence(problems.shift().message) : "");
+  if (hasFinding("partial_view")) {
+    const detail = firstProblem();
+    return { tone: "warn", label: "Partial view", title: "Cluster state unknown.", detail, notes: notesOf(problems) };
+  }
   const away = awayNames();
   const names = list([...away]);
   if (!partitions.length) {
@@ -158,20 +173,24 @@ export function sentence() {
     return { tone: "warn", label: "Not ready", title: "There is no cluster map yet.", detail };
   }
   const { unavailable = {} } = health;
-  const label = health.reason_codes?.includes("no_quorum") ? "Outage" : (verdicts[health.verdict] ?? health.verdict);
-  const [work, notes] = [[...repairs(away), ...otherWork()], otherReasons()];
+  const label = hasFinding("no_quorum") ? "Outage" : (verdicts[health.verdict] ?? health.verdict);
+  const [work, cause] = [[...repairs(away), ...otherWork()], silence()];
+  if (health.alarm) work.push("Re-replication is paused.");
+  const bad = (title, detail) => ({ tone: "bad", label, title, detail, notes: [...work, ...notesOf(problems)] });
   if (lastingly(unavailable.writes || unavailable.reads)) {
-    const why = away.size ? [`${names} ${away.size === 1 ? "is" : "are"} down.`] : [];
-    // Without a controller, a node cannot tell an outage from its own isolation.
-    const caveat = away.size && health.reason_codes?.includes("no_controller") ? "Seen from this node only: " : "";
-    return { tone: "bad", label, title: caveat + outage(unavailable, partitions.length), detail: [...why, ...work].join(" "), notes };
+    const caveat = cause && hasFinding("no_controller") ? "Seen from this node only: " : "";
+    // A node that is down explains failing requests only where it costs a quorum.
+    const detail = cause && hasFinding("no_quorum") ? `Too few replicas work, because ${cause}.` : firstProblem();
+    return bad(caveat + outage(unavailable, partitions.length), detail);
   }
   const corrupt = partitions.filter((p) => p.members.every((name) => p.quarantined?.includes(name))).length;
   if (corrupt) {
     const title = `Some keys in ${number(corrupt)} of ${plural(partitions.length, "partition")} may be unreadable.`;
-    return { tone: "bad", label, title, detail: work.join(" "), notes };
+    return bad(title, "All their replicas are quarantined as corrupt.");
   }
   const tone = { ok: "ok", starting: "idle" }[health.verdict] ?? "warn";
   if (health.active) work.push(`The controller runs on ${health.active}.`);
-  return { tone, label, title: "All keys are available.", detail: [replication(away), ...work].join(" "), notes };
+  const state = [replication(cause), cause ? "" : firstProblem()].filter(Boolean);
+  if (!state.length) state.push(`${plural(cluster.nodes.length, "node")}, ${plural(partitions.length, "partition")}.`);
+  return { tone, label, title: "All keys are available.", detail: [...state, ...work].join(" "), notes: notesOf(problems) };
 }

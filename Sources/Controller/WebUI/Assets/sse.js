@@ -69,18 +69,17 @@ async function readOnce(path, { signal, silence, onOpen, onMessage }) {
   }
 }
 
-const pause = (milliseconds, signal) =>
+/** Resolves after the time, or as soon as `signal` aborts. */
+export const pause = (milliseconds, signal) =>
   new Promise((resolve) => {
     if (signal.aborted) return resolve();
-    const timer = setTimeout(resolve, milliseconds);
-    signal.addEventListener(
-      "abort",
-      () => {
-        clearTimeout(timer);
-        resolve();
-      },
-      { once: true },
-    );
+    const end = () => {
+      clearTimeout(timer);
+      signal.removeEventListener("abort", end);
+      resolve();
+    };
+    const timer = setTimeout(end, milliseconds);
+    signal.addEventListener("abort", end);
   });
 
 /**

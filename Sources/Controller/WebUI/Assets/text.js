@@ -1,14 +1,10 @@
 // Values as people read them: JSON set out in lines, bytes as hex, two texts with their differences.
 
+import { bytesOf } from "./kvstore.js";
 import { redisText } from "./redis.js";
 
 /** The largest part of a value that is drawn; the rest is there by download. */
 export const shownBytes = 65_536;
-
-export const bytesOf = ({ value, encoding }) =>
-  encoding === "base64"
-    ? Uint8Array.from(atob(value), (character) => character.charCodeAt(0))
-    : new TextEncoder().encode(value);
 
 export const sameBytes = (a, b) => a.length === b.length && a.every((byte, index) => byte === b[index]);
 

@@ -2,9 +2,10 @@
 
 import { refusal } from "./api.js";
 import { button } from "./dom.js";
+import { bytesOf } from "./kvstore.js";
 import { showNotice, showProblem } from "./notice.js";
 import { expiryOf, read, rejectRedisStructure, remove, serverNow, write } from "./record.js";
-import { bytesOf, sameBytes } from "./text.js";
+import { sameBytes } from "./text.js";
 
 /** Whether `record` has this value and expiry. Versions are not compared, because a failover can change them. */
 export const holds = (record, bytes, expiresAt) => record.expires_at === expiresAt && sameBytes(bytesOf(record), bytes);
@@ -25,7 +26,7 @@ function isUnchanged(current, after) {
   return Boolean(after) && (current.version === after.version || holds(current, after.bytes, after.expiresAt));
 }
 
-async function reverse({ key, before, after, signal }) {
+export async function reverse({ key, before, after, signal }) {
   const changed = refusal("Not undone: the key has changed since", "Undo never overwrites a later change.");
   const current = await read(key, null, signal);
   if (!isUnchanged(current, after)) throw changed;

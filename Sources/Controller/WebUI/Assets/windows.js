@@ -1,5 +1,10 @@
-// Chooses the one window that may keep a stream open. Browsers allow six connections per server across all windows, so
-// with a stream in each, the sixth window would block every other request.
+// Chooses the one window that may keep requests open: the stream, and two waiting reads. Browsers allow six connections
+// per server across all windows, so if each window did, they would block every other request.
+
+let owned = null;
+
+/** A signal that aborts when this window must give up its open requests, or null if it may have none. */
+export const ownership = () => owned?.signal ?? null;
 
 /** Calls `onChange(owns)` whenever this window gains or loses the stream. The last one shown or focused wins. */
 export function shareStream(onChange) {
@@ -10,10 +15,13 @@ export function shareStream(onChange) {
     if (claim || document.hidden) return;
     claim = Date.now() + Math.random();
     channel.postMessage(claim);
+    owned = new AbortController();
     onChange(true);
   };
   const drop = () => {
     claim = 0;
+    owned?.abort();
+    owned = null;
     onChange(false);
   };
   const release = () => {

@@ -38,15 +38,17 @@ extension LocalConnection {
         }
 
         /// The operation, with its TTL measured from now.
-        var operation: Operation {
+        func operation(for service: KeyService) -> Operation {
             switch action {
             case .get: .get(parsedKey)
             case .delete: .delete(parsedKey, .none)
             case .put(let value, _):
                 .put(
-                    parsedKey, value: value, expiresAt: keepsTTL ? Operation.keptExpiry : TimeToLive.expiry(ttlSeconds),
+                    parsedKey, value: value,
+                    expiresAt: keepsTTL ? Operation.keptExpiry : service.expiry(ttl: ttlSeconds),
                     .none)
-            case .increment(let amount, _): .increment(parsedKey, by: amount, expiresAt: TimeToLive.expiry(ttlSeconds))
+            case .increment(let amount, _):
+                .increment(parsedKey, by: amount, expiresAt: service.expiry(ttl: ttlSeconds))
             }
         }
     }
@@ -60,7 +62,7 @@ extension LocalConnection {
     {
         let isWrite = items.contains { $0.isWrite }
         return try await retrying(isWrite: isWrite, &retryBudget) { attempt throws(StoreError) in
-            let operations = items.map(\.operation)
+            let operations = items.map { $0.operation(for: attempt.service) }
             let results: [BatchRun.Result] = try await attempt.listener.awaitCompletion(
                 isWrite: isWrite, within: attempt.timeout
             ) {
@@ -90,7 +92,8 @@ extension LocalConnection {
         let isWrite = (then + otherwise).contains { $0.isWrite }
         return try await retrying(isWrite: isWrite) { attempt throws(StoreError) in
             let transaction = Transaction(
-                tests: tests, then: then.map(\.operation), otherwise: otherwise.map(\.operation))
+                tests: tests, then: then.map { $0.operation(for: attempt.service) },
+                otherwise: otherwise.map { $0.operation(for: attempt.service) })
             let outcome: Outcome = try await attempt.listener.awaitCompletion(isWrite: isWrite, within: attempt.timeout)
             {
                 completion throws(ServiceError) in

@@ -66,9 +66,10 @@ struct LocalConnection: StoreConnection {
     /// Executes a single operation, with retries.
     /// - Parameter operation: creates the operation. It is called for each attempt, because a TTL is measured from the
     ///   time of the attempt.
-    private func execute(isWrite: Bool, _ operation: () -> Operation) async throws(StoreError) -> BatchResult {
+    private func execute(isWrite: Bool, _ operation: (KeyService) -> Operation) async throws(StoreError) -> BatchResult
+    {
         try await retrying(isWrite: isWrite) { attempt throws(StoreError) in
-            let operation = operation()
+            let operation = operation(attempt.service)
             let outcome: Outcome = try await attempt.listener.awaitCompletion(isWrite: isWrite, within: attempt.timeout)
             {
                 completion throws(ServiceError) in
@@ -89,7 +90,7 @@ struct LocalConnection: StoreConnection {
 
     func get(_ key: String) async throws(StoreError) -> Entry? {
         let key = try Arguments.validatedKey(key)
-        return try await execute(isWrite: false) { .get(key) }.entry
+        return try await execute(isWrite: false) { _ in .get(key) }.entry
     }
 
     func put(
@@ -104,26 +105,34 @@ struct LocalConnection: StoreConnection {
         case .until(let time): expiresAt = time
         }
         let result = try await execute(isWrite: true) {
-            .put(key, value: value, expiresAt: expiresAt ?? TimeToLive.expiry(seconds), Condition(condition))
+            .put(key, value: value, expiresAt: expiresAt ?? $0.expiry(ttl: seconds), Condition(condition))
         }
         return try unwrapResultField(result.version)
     }
 
     func delete(_ key: String, _ condition: StoreClient.Condition) async throws(StoreError) {
         let key = try Arguments.validatedKey(key)
-        _ = try await execute(isWrite: true) { .delete(key, Condition(condition)) }
+        _ = try await execute(isWrite: true) { _ in .delete(key, Condition(condition)) }
     }
 
     func increment(_ key: String, by amount: Int64, ttl: Duration?) async throws(StoreError) -> Int64 {
         let (seconds, key) = (try ttl.map(Arguments.ttlSeconds), try Arguments.validatedKey(key))
         let result = try await execute(isWrite: true) {
-            .increment(key, by: amount, expiresAt: TimeToLive.expiry(seconds))
+            .increment(key, by: amount, expiresAt: $0.expiry(ttl: seconds))
         }
         return try unwrapResultField(result.number)
     }
 
     func ttl(_ key: String) async throws(StoreError) -> Expiry? {
-        try await get(key).map { Expiry(version: $0.version, until: $0.expiresAt) }
+        let service: KeyService = try await retrying(isWrite: false) { $0.service }
+        return try await get(key).map { Expiry(version: $0.version, until: $0.expiresAt, in: service) }
+    }
+
+    func clusterTime() async throws(StoreError) -> ClosedRange<UInt64>? {
+        // A starting node has the cluster's time once it can serve a read.
+        _ = try await get(String(decoding: Key.probePrefix, as: UTF8.self))
+        let time: UInt64 = try await retrying(isWrite: false) { $0.service.clusterTime }
+        return time...time + 1
     }
 
     func setTTL(
@@ -131,7 +140,7 @@ struct LocalConnection: StoreConnection {
     ) async throws(StoreError) -> Expiry? {
         let (key, seconds) = (try Arguments.validatedKey(key), try ttl.map(Arguments.ttlSeconds))
         return try await retrying(isWrite: true) { attempt throws(StoreError) in
-            let expiresAt = TimeToLive.expiry(seconds)
+            let expiresAt = attempt.service.expiry(ttl: seconds)
             let operationResult = try await attempt.listener.perform(isWrite: true, within: attempt.timeout) {
                 service throws(ServiceError) in
                 try await service.setExpiry(
@@ -142,7 +151,7 @@ struct LocalConnection: StoreConnection {
             let result = BatchResult(
                 operationResult.outcome, of: .put(key, value: [], expiresAt: expiresAt, .none), isSingleCall: true)
             if let error = result.error { throw error }
-            return result.version.map { Expiry(version: $0, until: expiresAt) }
+            return result.version.map { Expiry(version: $0, until: expiresAt, in: attempt.service) }
         }
     }
 }

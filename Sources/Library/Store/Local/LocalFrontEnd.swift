@@ -1,4 +1,5 @@
 import KVClient
+import KVHTTP
 import KVNode
 import KVProtocols
 import KVServer
@@ -12,7 +13,7 @@ import Synchronization
 final class LocalFrontEnd: NodeHost {
     private struct State {
         var listener: LocalListener?
-        var startupObstacle: NodeCondition?
+        var startupObstacle: HealthFinding?
     }
 
     /// A hint that is appended to the node's `no_map` reason, which reports that the node has no cluster map. That
@@ -43,13 +44,13 @@ final class LocalFrontEnd: NodeHost {
     /// The listener of the node's current run; `nil` unless the node is serving.
     var listener: LocalListener? { state.locked { $0.listener } }
 
-    func makeListener(for service: KeyService, checks: HostChecks) -> any Service {
-        LocalListener(service, checks: checks) { listener in
+    func makeListener(for service: KeyService, checks: HostChecks, httpAPI: InProcessServer) -> any Service {
+        LocalListener(service, checks: checks, httpAPI: httpAPI) { listener in
             self.state.locked { $0 = State(listener: listener) }
         }
     }
 
-    func reportStartDelayed(by condition: NodeCondition) { state.locked { $0.startupObstacle = condition } }
+    func reportStartDelayed(by condition: HealthFinding) { state.locked { $0.startupObstacle = condition } }
 
     func requestBootstrap() { isBootstrapRequested.store(true, ordering: .relaxed) }
 
@@ -88,7 +89,7 @@ final class LocalFrontEnd: NodeHost {
                 try await listener.perform(isWrite: false, within: .milliseconds(1_800)) { await $0.status() }
             }.value
         } catch {
-            let blocked = Problem(code: NodeCondition.Code.eventLoopBlocked.rawValue, description: "\(error)")
+            let blocked = Problem(code: ReasonCode.eventLoopBlocked.rawValue, description: "\(error)")
             return StoreNode.Health(isReady: false, problems: [self.listener === listener ? blocked : stopped])
         }
         let mayBeNewCluster: Bool = !status.reasonCodes.contains("node_rejected")
@@ -98,7 +99,7 @@ final class LocalFrontEnd: NodeHost {
                 description: code == "no_map" && mayBeNewCluster ? "\(reason); \(Self.bootstrapHint)" : reason)
         }
         if let corruptionReason = listener.checks.corruptionReason() {
-            let code = NodeCondition.Code.backendCorrupt.rawValue
+            let code = ReasonCode.backendCorrupt.rawValue
             problems.insert(Problem(code: code, description: "the backend is corrupt: \(corruptionReason)"), at: 0)
         }
         let obstacle = isStopping.load(ordering: .relaxed) ? "the node is stopping" : listener.checks.rolloutObstacle()

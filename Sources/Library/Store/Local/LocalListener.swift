@@ -1,4 +1,5 @@
 import KVClient
+import KVHTTP
 import KVServer
 import KVService
 import KVSystem
@@ -27,13 +28,18 @@ final class LocalListener: Service {
 
     let service: KeyService
     let checks: HostChecks
+    let httpAPI: InProcessServer
     private let onOpenOrClose: @Sendable (LocalListener?) -> Void
     private let state = Mutex(State())
 
     /// - Parameter onOpenOrClose: called with the listener when it opens, and with `nil` when it closes.
-    init(_ service: KeyService, checks: HostChecks, onOpenOrClose: @escaping @Sendable (LocalListener?) -> Void) {
+    init(
+        _ service: KeyService, checks: HostChecks, httpAPI: InProcessServer,
+        onOpenOrClose: @escaping @Sendable (LocalListener?) -> Void
+    ) {
         self.service = service
         self.checks = checks
+        self.httpAPI = httpAPI
         self.onOpenOrClose = onOpenOrClose
     }
 

@@ -74,9 +74,9 @@ extension Entry {
 
 extension Expiry {
     /// - Parameter expiresAt: `nil` or 0 means never.
-    init(version: Version, until expiresAt: UInt64?) {
+    init(version: Version, until expiresAt: UInt64?, in service: KeyService) {
         let time = expiresAt == 0 ? nil : expiresAt
-        self.init(version: version, ttl: time.map { .seconds(TimeToLive.remaining(until: $0)) }, expiresAt: time)
+        self.init(version: version, ttl: time.map { .seconds(service.remainingTTL(until: $0)) }, expiresAt: time)
     }
 }
 

@@ -6,6 +6,9 @@ import KVPeers
 /// Sends requests to the application (`PartitionApplication`) that runs at the leader of any partition, such as the
 /// executor of Redis commands. Thread-safe.
 package protocol ApplicationGateway: Sendable {
+    /// The cluster's time, in milliseconds since 1970.
+    var clusterTime: UInt64 { get }
+
     /// Sends the request once to the leader of the key's partition. `completion` is called once, on any thread, perhaps
     /// before this method returns, and must not block. If the leader failed without responding, `onLeaderLoss` is
     /// called before `completion`.

@@ -20,10 +20,12 @@ struct ExpiryHolds {
 
     mutating func release(_ prefix: [UInt8]) { holds.removeAll { $0.prefix == prefix } }
 
-    /// Returns the time against which an operation checks expiry. Client operations always use the real time.
+    /// Returns the time against which an operation checks expiry. Client operations always use the real time, and so
+    /// do the deletes by which `ExpiryCommitter` commits an expiry that a listing has seen.
     func expiryClock(for pending: PendingOperation, now wallTime: UInt64) -> UInt64 {
         switch pending.origin {
         case .client, .batch, .peer, .detour: return wallTime
+        case .internalRead where pending.operation.isWrite: return wallTime
         case .application, .internalRead:
             guard let key = pending.operation.key, let hold = holds.first(where: { key.hasPrefix($0.prefix) }),
                 (hold.since..<hold.since + Self.maximumHoldMilliseconds).contains(wallTime)

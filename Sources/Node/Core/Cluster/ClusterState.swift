@@ -17,6 +17,7 @@ final class ClusterState {
         /// The journal positions that this node remembers for its peers, to detect a rollback of their data
         /// directories.
         var peerMarks: [JournalMark] = []
+        var clusterTime: SavedTime?
         var systemImage = SystemImage()
     }
 
@@ -64,6 +65,9 @@ final class ClusterState {
     }
 
     var me: NodeID { identity.node }
+    /// The level of the messages that this node may send. Its peers can receive a raised level earlier or later, but
+    /// all of them understand it, so a node accepts the messages of every level.
+    var level: Int { max(map?.level ?? 0, ClusterLevel.oldestRunning) }
     var isFenceDurable: Bool { context.storage.durablePosition >= fenceJournalPosition }
     var isRolledBack: Bool { rollbackEvidence?.belongs(to: identity) == true }
     /// Why the controller or a peer rejected this node; `nil` if none did. A rejected node does not vote.

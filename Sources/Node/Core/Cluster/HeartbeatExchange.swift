@@ -60,7 +60,7 @@ struct HeartbeatExchange: Sendable {
         let (conditions, corruption) = (report.storageHealth.conditions, report.storageHealth.corruption)
         heartbeat.conditions = conditions.isEmpty ? nil : conditions
         if report.isRolledBack {
-            heartbeat.conditions = conditions + [NodeCondition(.rolledBack, "its data directory was rolled back")]
+            heartbeat.conditions = conditions + [HealthFinding(.rolledBack, "its data directory was rolled back")]
         }
         heartbeat.corruption = corruption == CorruptionReport() ? nil : corruption
         if !report.failedRequests.isEmpty { heartbeat.failures = report.failedRequests }
@@ -69,7 +69,7 @@ struct HeartbeatExchange: Sendable {
         if report.isShuttingDown { heartbeat.isStopping = true }
         if [.full, .readOnly].contains(report.degradation?.code) { heartbeat.isFull = true }
         heartbeat.unflushed = report.statistics.map { UInt64($0.overlayEntries) }
-        heartbeat.bytesReusable = report.statistics?.backend.bytesReusable
+        heartbeat.bytesReusable = report.statistics?.backend.reportedReusableBytes
         heartbeat.bytesForMoves = report.statistics?.bytesForMoves
         heartbeat.mapChecksum = report.map.map(session.checksum)
         heartbeat.setAside = session.oldDataDirectories(now: now)

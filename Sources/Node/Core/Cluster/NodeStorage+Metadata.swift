@@ -28,6 +28,7 @@ extension NodeStorage {
         stored.leftBehind = try loadMetadata(LeftBehind.self, ClusterState.leftBehindMetadataKey)
         stored.lastServed = try loadMetadata(ClusterState.LastServed.self, ClusterState.lastServedMetadataKey)
         stored.peerMarks = try loadMetadata([JournalMark].self, PeerMarks.metadataName) ?? []
+        stored.clusterTime = try loadMetadata(SavedTime.self, SavedTime.metadataName)
         stored.journalHistory = try loadMetadata(JournalHistory.self, RollbackGuard.historyName) ?? JournalHistory()
         stored.journalHistory.recordStart(boot: identity.boot, nonce: newIncarnation, journalPosition: durablePosition)
         stored.systemImage = try SystemImage(from: self, isExpected: stored.map?.system != nil)

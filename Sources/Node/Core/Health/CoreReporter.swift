@@ -132,7 +132,9 @@ struct CoreReporter {
             isBufferFull: core.context.storage.isOverOverlayLimit,
             corruption: CorruptionReport(
                 quarantined: quarantined, quarantines: core.integrityChecker.quarantineCount,
-                mismatches: core.replicas.all.reduce(0) { $0 + $1.machine.verificationMismatchCount }),
+                mismatches: core.replicas.all.reduce(core.reads.checks.witness.mismatchCount) {
+                    $0 + $1.machine.verificationMismatchCount
+                }),
             isRebuilding: quarantined.contains {
                 core.operations.leader(of: $0).map(core.peers.connected.contains) == true
             })

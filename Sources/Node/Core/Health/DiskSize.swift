@@ -18,3 +18,12 @@ struct DiskSize {
         return Traffic.Disk(size: bytes, free: metrics.bytesFree)
     }
 }
+
+extension BackendStatistics {
+    /// The part of `bytesOnDisk` that is not live data, for reports. It includes a log that the backend overwrites from
+    /// its start. `bytesReusable` omits that log, because the node admits writes by it, and a log cannot keep records.
+    var reportedReusableBytes: UInt64 {
+        let logBytes: UInt64 = details.first { $0.name == "reusable_log_bytes" }?.value ?? 0
+        return min(bytesOnDisk, bytesReusable + min(logBytes, bytesOnDisk))
+    }
+}

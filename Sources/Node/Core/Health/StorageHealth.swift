@@ -31,24 +31,24 @@ struct StorageHealth: Sendable {
     }
 
     /// The active conditions, most severe first.
-    var conditions: [NodeCondition] {
-        var conditions: [NodeCondition] = []
+    var conditions: [HealthFinding] {
+        var conditions: [HealthFinding] = []
         if let time = blockedMilliseconds {
             let message = "event loop blocked for \(time / 1_000) s, probably in a backend read: check the disk"
-            conditions.append(NodeCondition(.eventLoopBlocked, message, milliseconds: time))
+            conditions.append(HealthFinding(.eventLoopBlocked, message, milliseconds: time))
         }
         if syncWaitMilliseconds >= Self.stallMilliseconds {
             let message =
                 "disk sync hung for \(syncWaitMilliseconds / 1_000) s, so it cannot store writes: check the disk"
-            conditions.append(NodeCondition(.diskStalled, message, milliseconds: syncWaitMilliseconds))
+            conditions.append(HealthFinding(.diskStalled, message, milliseconds: syncWaitMilliseconds))
         }
         if let time = hungFlushMilliseconds {
             let message =
                 "backend flush hung for \(time / 1_000) s: check the disk, and whether another program holds a lock on "
                 + "the backend's files"
-            conditions.append(NodeCondition(.flushStalled, message, milliseconds: time))
+            conditions.append(HealthFinding(.flushStalled, message, milliseconds: time))
         }
-        if !corruption.quarantined.isEmpty { conditions.append(NodeCondition(.replicaQuarantined, quarantineMessage)) }
+        if !corruption.quarantined.isEmpty { conditions.append(HealthFinding(.replicaQuarantined, quarantineMessage)) }
         return conditions
     }
 

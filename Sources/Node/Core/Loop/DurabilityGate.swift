@@ -6,7 +6,7 @@ import NIOCore
 /// the one place that enforces "acknowledge only after fsync".
 struct DurabilityGate {
     struct HeldMessage {
-        let position: UInt64
+        var position: UInt64
         let partition: PartitionID
         var outgoing: Outgoing
     }
@@ -34,16 +34,32 @@ struct DurabilityGate {
         held.append(message)
     }
 
-    /// Releases and returns the oldest held message if its position is durable. Returns `nil` otherwise.
+    /// Releases and returns the oldest held message if its position is durable. Returns `nil` otherwise. A run of
+    /// durable votes for consecutive proposals becomes one message.
     mutating func release(upTo durable: UInt64) -> HeldMessage? {
         guard releasedCount < held.count, held[releasedCount].position <= durable else {
             if releasedCount > 0 { held.removeFirst(exchange(&releasedCount, with: 0)) }
             return nil
         }
-        defer { releasedCount += 1 }
-        return HeldMessage(
+        var first = HeldMessage(
             position: held[releasedCount].position, partition: held[releasedCount].partition,
             outgoing: held[releasedCount].outgoing.take())
+        releasedCount += 1
+        guard case .accepted(let start) = first.outgoing.message else { return first }
+        var end: UInt64 = start &+ 1
+        while start < end, end < .max, isNextVote(for: end, like: first), held[releasedCount].position <= durable {
+            (first.position, first.outgoing.message) = (held[releasedCount].position, .applied(start..<end + 1))
+            (releasedCount, end) = (releasedCount + 1, end + 1)
+        }
+        return first
+    }
+
+    private func isNextVote(for sequence: UInt64, like other: borrowing HeldMessage) -> Bool {
+        guard releasedCount < held.count, held[releasedCount].partition == other.partition,
+            case .accepted(sequence) = held[releasedCount].outgoing.message
+        else { return false }
+        return held[releasedCount].outgoing.to == other.outgoing.to
+            && held[releasedCount].outgoing.header == other.outgoing.header
     }
 
     mutating func dropMessages() { (held, releasedCount) = ([], 0) }

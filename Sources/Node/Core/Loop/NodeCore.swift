@@ -25,12 +25,17 @@ final class NodeCore {
     let inbox: PeerInbox
     let integrityChecker: IntegrityChecker
     let operations: OperationRunner
+    private let timeKeeper: TimeKeeper
     private let expiry: ExpiryDeleter
     let shutdown: Shutdown
+    let holds: NodeHolds
     let reads: LocalReads
     private let applications: Applications
     let applicationCalls: ApplicationCalls
+    private let backups: BackupRequests
     let peerRequests: PeerRequests
+    let cuts: CutCoordinator
+    let listings: Listings
     let watchers: WatchDriver
 
     private var repairLimiter: RepairLimiter
@@ -65,21 +70,31 @@ final class NodeCore {
             rollbackGuard: rollbackGuard)
         integrityChecker = IntegrityChecker(context: context, replicas: replicas)
         operations = OperationRunner(context: context, cluster: cluster, peers: peers, replicas: replicas, disk: disk)
+        timeKeeper = TimeKeeper(
+            stored.clusterTime, context: context, cluster: cluster, peers: peers, operations: operations)
         expiry = ExpiryDeleter(
             context: context, cluster: cluster, peers: peers, replicas: replicas, disk: disk, operations: operations)
         shutdown = Shutdown(
             context: context, cluster: cluster, peers: peers, replicas: replicas, operations: operations)
+        holds = NodeHolds(context: context, cluster: cluster, peers: peers, replicas: replicas, operations: operations)
         reads = LocalReads(
-            context: context, replicas: replicas, operations: operations, integrityChecker: integrityChecker)
+            context: context, replicas: replicas, operations: operations, integrityChecker: integrityChecker,
+            holds: holds,
+            checks: PageChecks(
+                context: context, cluster: cluster, peers: peers, replicas: replicas, operations: operations))
         applications = Applications(
             context: context, replicas: replicas, operations: operations, reads: reads, mailbox: applicationMailbox)
         applicationCalls = ApplicationCalls(
             context: context, cluster: cluster, peers: peers, operations: operations, applications: applications)
+        backups = BackupRequests(
+            context: context, replicas: replicas, operations: operations, integrityChecker: integrityChecker,
+            holds: holds)
         peerRequests = PeerRequests(
-            context: context, peers: peers, replicas: replicas, operations: operations, reads: reads,
-            backups: BackupRequests(
-                context: context, replicas: replicas, operations: operations, integrityChecker: integrityChecker),
+            context: context, peers: peers, replicas: replicas, operations: operations, reads: reads, holds: holds,
+            backups: backups,
             applicationCalls: applicationCalls)
+        cuts = CutCoordinator(context: context, cluster: cluster, holds: holds, requests: peerRequests)
+        listings = Listings(context: context, disk: disk, operations: operations, cuts: cuts)
         watchers = WatchDriver(
             inbox: watchInbox, context: context, cluster: cluster, peers: peers, operations: operations,
             requests: peerRequests)
@@ -112,6 +127,9 @@ final class NodeCore {
             // A prefetch whose backend read hangs produces no event, so its timeout has to be polled.
             resumePrefetched()
         }
+        holds.advance()
+        listings.advance()
+        backups.advance()
         reads.endTurn()
         replicas.timeOutUnconnectedPeers()
         operations.retryWaiting()
@@ -143,6 +161,11 @@ final class NodeCore {
     /// The time until a turn is due even without a command. Retries, flushes and integrity checks need short timers,
     /// but an idle node wakes up only to tick its state machines.
     var millisecondsUntilNextTurn: UInt64 {
+        let deadline: UInt64 = max(min(holds.nextDeadline, listings.nextDeadline), context.now + 1)
+        return min(deadline - context.now, turnInterval)
+    }
+
+    private var turnInterval: UInt64 {
         if peerRequests.hasImminentWatchResponse { return 1 }
         guard operations.hasNoClientLoad, operations.count == 0, integrityChecker.isIdle, !shutdown.hasBegun,
             !applications.hasNewOutcomes,
@@ -155,8 +178,9 @@ final class NodeCore {
         lastMachineTickAt = context.now
         disk.monitor.tick()
         rollbackGuard.tick()
+        timeKeeper.tick()
         replicas.installPendingMemberships()
-        guard cluster.rejectionReason == nil, rollbackGuard.allowsElections else { return }
+        guard cluster.rejectionReason == nil, rollbackGuard.allowsElections, timeKeeper.allowsElections else { return }
         expiry.deleteExpired()
         repairLimiter.tick(replicas, hasNoClientLoad: operations.hasNoClientLoad, now: context.now)
         integrityChecker.planChecks()
@@ -272,6 +296,7 @@ final class NodeCore {
                     metadata: ["kv.peer": "\(cluster.name(of: node) ?? node.description)", "delay_ms": "\(delay)"])
             }
             rollbackGuard.peerConnected(node)
+            timeKeeper.peerConnected(node)
             replicas.stepAll(.peerBack(node))
             shutdown.publishStoppingNodes()
             if shutdown.hasBegun { peers.post(PeerNotice.leaving.message, to: node) }
@@ -303,6 +328,8 @@ final class NodeCore {
             peerRequests.serve(request, id: id, from: node)
         case .journal(let message):
             if rollbackGuard.receive(message, from: node) { replicas.stepAll(.resign) }
+        case .time(let message):
+            timeKeeper.receive(message, from: node)
         case .reply(PeerNotice.requestID, let reply):
             guard let notice = PeerNotice(reply) else { return }
             guard notice != .diskFull else { return disk.recordFullPeer(node) }
@@ -340,7 +367,10 @@ final class NodeCore {
         case .corruptState(let partition, let error):
             context.logger.warning(
                 "corrupt partition state found: rewriting it from memory",
-                metadata: ["kv.partition": "\(partition)", "error": "\(error)"])
+                metadata: [
+                    "kv.partition": "\(partition)", "error": "\(error)",
+                    ReasonCode.logField: "\(ReasonCode.recordsCorrupt)",
+                ])
         }
         disk.monitor.logIfRecovered()
     }
@@ -372,6 +402,7 @@ final class NodeCore {
         operations.abandonAll()
         applications.stopAll()
         peers.flush()
+        listings.stop()
         reads.stop()
         peerRequests.stop()
         watchers.stop()

@@ -10,21 +10,23 @@ final class PeerRequests {
     private let replicas: Replicas
     private let operations: OperationRunner
     private let reads: LocalReads
+    private let holds: NodeHolds
     private let backups: BackupRequests
     private let applicationCalls: ApplicationCalls
     private var checkpoints = WatchCheckpoints()
-    private var pendingRequests = PendingPeerRequests()
+    private let pendingRequests = PendingPeerRequests()
     private var watchPolls = WatchPollQueue()
 
     init(
         context: CoreContext, peers: Peers, replicas: Replicas, operations: OperationRunner, reads: LocalReads,
-        backups: BackupRequests, applicationCalls: ApplicationCalls
+        holds: NodeHolds, backups: BackupRequests, applicationCalls: ApplicationCalls
     ) {
         self.context = context
         self.peers = peers
         self.replicas = replicas
         self.operations = operations
         self.reads = reads
+        self.holds = holds
         self.backups = backups
         self.applicationCalls = applicationCalls
     }
@@ -35,7 +37,9 @@ final class PeerRequests {
     func sendRequest(
         _ node: NodeID, _ request: PeerRequest, deadline: UInt64, completion: @escaping @Sendable (PeerReply?) -> Void
     ) {
-        guard node != operations.me else { return respond(request, deadline: deadline, completion: completion) }
+        guard node != operations.me else {
+            return respond(request, from: node, deadline: deadline, completion: completion)
+        }
         guard peers.connected.contains(node), pendingRequests.count < context.settings.maximumOperations else {
             return completion(nil)
         }
@@ -44,12 +48,8 @@ final class PeerRequests {
         peers.post(.request(id: id, request), to: node)
     }
 
-    /// Sends one request to each node that leads some of the partitions, and calls `completion` when all have replied
-    /// or timed out. Partitions without a known leader get a `LeaderReply` without a leader.
-    func sendToLeaders(
-        of partitions: [PartitionID], deadline: UInt64, _ request: ([PartitionID]) -> PeerRequest,
-        completion: @escaping @Sendable ([LeaderReply]) -> Void
-    ) {
+    /// Groups the partitions by their presumed leaders.
+    func leaders(of partitions: [PartitionID]) -> [LeaderReply] {
         var groups: [LeaderReply] = []
         for partition in partitions {
             let leader: NodeID? = operations.leader(of: partition)
@@ -57,8 +57,18 @@ final class PeerRequests {
                 groups[index].partitions.append(partition)
             } else {
                 groups.append(LeaderReply(leader: leader, partitions: [partition]))
+                groups[groups.count - 1].partitions.reserveCapacity(partitions.count / 2)
             }
         }
+        return groups
+    }
+
+    /// Sends one request to the leader of each group, and calls `completion` when all have replied or timed out. A
+    /// group without a leader gets no reply.
+    func send(
+        to groups: [LeaderReply], deadline: UInt64, _ request: ([PartitionID]) -> PeerRequest,
+        completion: @escaping @Sendable ([LeaderReply]) -> Void
+    ) {
         guard !groups.isEmpty else { return completion([]) }
         let collector = LeaderReplyCollector(expecting: groups.count, completion)
         for group in groups {
@@ -82,6 +92,9 @@ final class PeerRequests {
     }
 
     func receive(_ reply: PeerReply, id: UInt64, from node: NodeID) {
+        if case .scansConfirmed(let partitions) = reply {
+            return reads.checks.verifier.receive(confirmed: partitions, id: id, from: node)
+        }
         guard !pendingRequests.complete(reply, id: id), !applicationCalls.receive(reply, id: id, from: node),
             case .outcome(let outcome) = reply
         else { return }
@@ -111,8 +124,12 @@ final class PeerRequests {
         switch request {
         case .operation(let partition, let operation, let timeout):
             begin(operation, in: partition, timeout: timeout, from: .peer(node, id: id))
+        case .confirmedGet(let partition, let key, let confirmation, let timeout):
+            begin(.get(key), in: partition, timeout: timeout, from: .peer(node, id: id), confirmation: confirmation)
         case .application(let partition, let request, let mayRelay):
             applicationCalls.serve(request, in: partition, mayRelay: mayRelay, id: id, from: node)
+        case .confirmScans(let claims, let prefix):
+            reads.checks.witness.serve(claims, prefix: prefix, id: id, from: node)
         case .saveCursor(let checkpoint, let cursor):
             checkpoints.save(cursor, as: checkpoint)
         case .cursor(let checkpoint):
@@ -125,8 +142,14 @@ final class PeerRequests {
             readReplica(partition, key) { [peers] reply in
                 if let reply { peers.post(.reply(id: id, reply), to: node) }
             }
-        case .list, .watch, .backup, .versionFloor:
-            respond(request, deadline: context.now + 5_000) { [links = peers.links] reply in
+        case .list, .hold, .release:
+            // These replies are frequent, so they share their frames with the other messages of this turn.
+            respond(request, from: node, deadline: context.now + 5_000) {
+                [sender = CoreThreadPeers(peers: peers)] reply in
+                if let reply { sender.peers.post(.reply(id: id, reply), to: node) }
+            }
+        case .watch, .backup, .backupStatus, .versionFloor:
+            respond(request, from: node, deadline: context.now + 5_000) { [links = peers.links] reply in
                 if let reply { links.send([.reply(id: id, reply)], to: node) }
             }
         }
@@ -147,27 +170,40 @@ final class PeerRequests {
     private func exists(_ partition: PartitionID) -> Bool { Int(partition.rawValue) < context.settings.partitions }
 
     private func begin(
-        _ operation: Operation, in partition: PartitionID, timeout: UInt32, from origin: PendingOperation.Origin
+        _ operation: Operation, in partition: PartitionID, timeout: UInt32, from origin: PendingOperation.Origin,
+        confirmation: ReadConfirmation? = nil
     ) {
         let partitions = context.settings.partitions
         guard exists(partition), operation.keys.allSatisfy({ $0.partition(of: partitions) == partition }) else {
             return
         }
-        operations.begin(partition, operation, deadline: context.now + UInt64(timeout), from: origin)
+        operations.begin(
+            partition, operation, deadline: context.now + UInt64(timeout), from: origin, confirmation: confirmation)
     }
 
     /// Computes the reply to a request from a peer or from this node, and passes it to `completion`.
     private func respond(
-        _ request: PeerRequest, deadline: UInt64, completion: @escaping @Sendable (PeerReply?) -> Void
+        _ request: PeerRequest, from node: NodeID, deadline: UInt64,
+        completion: @escaping @Sendable (PeerReply?) -> Void
     ) {
         switch request {
-        case .operation, .detour, .application:
+        case .operation, .confirmedGet, .detour, .application:
             completion(nil)  // Only the router and `ApplicationCalls` send these.
         case .list(let partitions, let prefix, let after, let limit, let values, let trimming):
-            let limit: Int = trimming.countsOnly ? PageLimits.maximumExaminedEntries : min(max(Int(limit), 1), 1_000)
-            var request = ListRequest(prefix: prefix, after: after, limit: limit, values: values, localOnly: false)
-            request.trimming = trimming
-            reads.listAsLeader(partitions, request, deadline: deadline, completion: completion)
+            let request = Self.pageRequest(prefix: prefix, after: after, limit: limit, values: values, trimming)
+            reads.listAsLeader(partitions, request, for: node, deadline: deadline, completion: completion)
+        case .hold(let partitions, let holdLimit, .page(let prefix, let after, let limit, let values, let trimming)):
+            let request = Self.pageRequest(prefix: prefix, after: after, limit: limit, values: values, trimming)
+            reads.listAsLeader(
+                partitions, request, for: node, holdLimit: holdLimit, deadline: deadline, completion: completion)
+        case .hold(let partitions, let limit, .backup(let id)):
+            completion(backups.cut(id, in: partitions, limit: limit))
+        case .backupStatus(let id, let ends):
+            completion(.backupStatus(urgent: backups.poll(id, ends: ends)))
+        case .release(let release):
+            holds.release(release, deadline: deadline, completion: completion)
+        case .confirmScans:
+            completion(nil)  // Only `ScanVerifier` sends this request.
         case .saveCursor:
             completion(nil)  // Only `saveCheckpoint` sends this request.
         case .cursor(let checkpoint):
@@ -187,6 +223,15 @@ final class PeerRequests {
         }
     }
 
+    private static func pageRequest(
+        prefix: [UInt8], after: Key?, limit: UInt32, values: Bool, _ trimming: ListTrimming
+    ) -> ListRequest {
+        let limit: Int = trimming.countsOnly ? PageLimits.maximumExaminedEntries : min(max(Int(limit), 1), 1_000)
+        var request = ListRequest(prefix: prefix, after: after, limit: limit, values: values, localOnly: false)
+        request.trimming = trimming
+        return request
+    }
+
     private func readReplica(_ partition: PartitionID, _ key: Key, completion: @escaping (PeerReply?) -> Void) {
         guard exists(partition) else { return completion(nil) }
         reads.read(partition, key) { [replicas] result in
@@ -198,4 +243,9 @@ final class PeerRequests {
             }
         }
     }
+}
+
+/// Carries `Peers` into a completion. `@unchecked Sendable`: that completion runs only on the core's thread.
+private struct CoreThreadPeers: @unchecked Sendable {
+    let peers: Peers
 }

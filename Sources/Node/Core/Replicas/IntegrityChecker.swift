@@ -37,7 +37,10 @@ final class IntegrityChecker {
             corruptRecordCount += 1
             context.logger.warning(
                 "corrupt record found: it will be repaired from another replica",
-                metadata: ["kv.partition": "\(partition)", "code": "\(error.code.rawValue)"])
+                metadata: [
+                    "kv.partition": "\(partition)", "code": "\(error.code.rawValue)",
+                    ReasonCode.logField: "\(ReasonCode.recordsCorrupt)",
+                ])
             context.logger.trace("corrupt record", metadata: ["kv.key": "\(key)", "error": "\(error)"])
             // Check the whole replica too: if the key's bytes are corrupt, the record's real key is now missing.
             replicas.step(partition, .beginIntegrityCheck(isUrgent: false))
@@ -133,7 +136,8 @@ final class IntegrityChecker {
         quarantineCount += 1
         followUp.recordQuarantine(now: context.now)
         logger.error(
-            "replica quarantined: its records differ from its digest", metadata: ["kv.partition": "\(partition)"])
+            "replica quarantined: its records differ from its digest",
+            metadata: ["kv.partition": "\(partition)", ReasonCode.logField: "\(ReasonCode.replicaQuarantined)"])
         return true
     }
 

@@ -42,8 +42,37 @@ final class LocalReplica {
         machine.backUp(request, newScanBytes: newScanBytes, now: now, wallTime: wallTime, store: turn.store)
     }
 
+    var backupNeedsOldValues: Bool { machine.backupNeedsOldValues }
+    var mayBeginHold: Bool { machine.mayBeginHold }
+    var hasHeldCommits: Bool { machine.hasHeldCommits }
+    var withheldWrites: [Key: Record] { machine.withheldWrites }
+    func beginHold(_ id: UInt64, _ range: HeldRange, until limit: UInt64) -> PartitionCut? {
+        machine.beginHold(id, range, until: limit)
+    }
+    func endHold(_ id: UInt64) -> PartitionMachine.HoldEnd { machine.endHold(id) }
+    func confirms(_ cut: PartitionCut) -> Bool { machine.confirms(cut, isStateDurable: turn.store.isStateDurable) }
+
+    func confirmRead(of key: Key, to leader: NodeID) -> ReadConfirmation? {
+        machine.confirmRead(of: key, to: leader, store: turn.store)
+    }
+    func read(_ key: Key, confirmedBy node: NodeID, _ confirmation: ReadConfirmation, at time: UInt64) -> Outcome? {
+        machine.read(key, confirmedBy: node, confirmation, wallMilliseconds: time, store: turn.store)
+    }
+
+    var verifiesScans: Bool { machine.verifiesScans }
+    func isFollowerInSync(_ node: NodeID) -> Bool { machine.isFollowerInSync(node) }
+    var storeChangeCount: UInt64 { machine.storeChangeCount }
+    func storeChanges(since count: UInt64) -> [PartitionMachine.StoreChange]? { machine.storeChanges(since: count) }
+
+    /// See `PartitionMachine.attestedPage`.
+    func attestedPage(after: Key?, prefix: [UInt8], keyCount: Int) -> WalkPage? {
+        machine.attestedPage(after: after, prefix: prefix, keyCount: keyCount, store: turn.store)
+    }
+
     /// Drops the backup scan that has this rank (priority).
     func dropBackup(_ rank: BackupRank) { machine.dropBackup(rank) }
+    func controlBackup(_ id: BackupID, _ control: BackupControl) { machine.controlBackup(id, control) }
+    func cutBackup(_ id: BackupID) -> Bool { machine.cutBackup(id) }
     /// Sets the nodes whose disks are full.
     func update(fullNodes: [NodeID]) { machine.fullNodes = fullNodes }
     /// While `isDelayed` is set, a leader that plans to step down does not do so before its step-down deadline.

@@ -170,6 +170,7 @@ struct PartitionStore: ReplicaStore {
     }
     /// Whether background work may continue in this turn of the event loop.
     var hasTimeInTurn: Bool { budget.hasTimeInTurn() }
+    var hasTimeForPurgeBatch: Bool { budget.hasTimeForPurgeBatch() }
     var isPrefetching: Bool { storage.prefetcher.hasMisses }
     var awaitsFlush: Bool { storage.isFarOverUnflushedLimit }
 
@@ -180,6 +181,8 @@ struct PartitionStore: ReplicaStore {
             || bytes + storage.unappliedWrites.bytes { other, _ in other != partition }
                 <= storage.freeSpace?.journalBytesForValues ?? 0
     }
+
+    func hasSpaceForMove(bytes: Int) -> Bool { storage.hasSpaceForMove(ofBytes: bytes) }
 
     /// Returns whether the key can be read without waiting for a slow backend, and starts to fetch it if not. `value`
     /// selects the whole record instead of only its version.

@@ -84,6 +84,13 @@ final class Replicas {
         Int(partition.rawValue) < replicasByPartition.count ? replicasByPartition[Int(partition.rawValue)] : nil
     }
 
+    /// The partition's replica, if it may confirm reads for the peer and accept the peer's confirmations.
+    func voter(in partition: PartitionID, with peer: NodeID) -> LocalReplica? {
+        guard context.storage.failure == nil, cluster.rejectionReason == nil, rollbackGuard.allowsVotes(with: peer)
+        else { return nil }
+        return self[partition]
+    }
+
     var all: [LocalReplica] { replicasByPartition.compactMap { $0 } }
     var partitions: [PartitionID] { replicasByPartition.indices.map { PartitionID(UInt16($0)) } }
     var droppedAcknowledgements: UInt64 { durabilityGate.droppedCount }

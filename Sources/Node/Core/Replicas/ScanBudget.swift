@@ -10,12 +10,15 @@ final class ScanBudget {
     /// The time for deferrable work in one turn of the core's loop, in nanoseconds. It is short enough not to hold up
     /// heartbeats, even if the node gets only a fraction of a CPU.
     private static let turnSlice: UInt64 = 25_000_000
+    /// Batches of purges start only in this first part of a slice. After a prefix delete, the batches of all partitions
+    /// are due together, and client requests would wait behind their messages.
+    private static let purgeSlice: UInt64 = 2_000_000
 
     private let clock: NodeClock
     /// A scan incurs a debt of `shareDivisor` times its duration, which passing time repays. This is the time at which
     /// the debt of the scans so far will be repaid, in nanoseconds.
     private var debtRepaidAt: UInt64 = 0
-    private var sliceEndsAt: UInt64?
+    private var sliceBeganAt: UInt64?
 
     init(clock: NodeClock = .system) { self.clock = clock }
 
@@ -26,15 +29,19 @@ final class ScanBudget {
 
     /// Whether deferrable work may continue in this turn. The time slice starts with the first call, so the work makes
     /// progress however long the turn's requests have taken.
-    func hasTimeInTurn() -> Bool {
-        guard let sliceEndsAt else {
-            sliceEndsAt = now + Self.turnSlice
+    func hasTimeInTurn() -> Bool { isWithin(Self.turnSlice) }
+
+    func hasTimeForPurgeBatch() -> Bool { isWithin(Self.purgeSlice) }
+
+    private func isWithin(_ slice: UInt64) -> Bool {
+        guard let sliceBeganAt else {
+            sliceBeganAt = now
             return true
         }
-        return now < sliceEndsAt
+        return now < sliceBeganAt + slice
     }
 
-    func beginTurn() { sliceEndsAt = nil }
+    func beginTurn() { sliceBeganAt = nil }
 
     /// Accounts for a scan that ends now.
     func charge(since began: UInt64) {

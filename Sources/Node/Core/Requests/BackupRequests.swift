@@ -5,16 +5,27 @@ import KVPeers
 
 /// Serves backup and restore requests for the partitions that this node leads.
 final class BackupRequests {
+    private static let memoryCheckMilliseconds: UInt64 = 20
+
+    /// The limit of scans. All scans of a backup from one moment count as one.
     private let maximumScans: Int
     private let bytesPerScan: Int
     private let context: CoreContext
     private let replicas: Replicas
     private let operations: OperationRunner
     private let integrityChecker: IntegrityChecker
+    private let holds: NodeHolds
+    private let expiries: ExpiryCommitter
+    private var lastMemoryCheckAt: UInt64 = 0
     /// The partitions that may have active scans.
     private var partitionsWithScans: Set<PartitionID> = []
 
-    init(context: CoreContext, replicas: Replicas, operations: OperationRunner, integrityChecker: IntegrityChecker) {
+    init(
+        context: CoreContext, replicas: Replicas, operations: OperationRunner, integrityChecker: IntegrityChecker,
+        holds: NodeHolds
+    ) {
+        self.holds = holds
+        expiries = ExpiryCommitter(context: context, replicas: replicas, operations: operations)
         self.context = context
         self.replicas = replicas
         self.operations = operations
@@ -35,10 +46,12 @@ final class BackupRequests {
         guard context.storage.failure == nil, let replica = replicas[partition] else {
             return completion(.backup(BackupReply(.notLeader)))
         }
-        partitionsWithScans = partitionsWithScans.filter { !ranks(in: $0).isEmpty }
-        let (rank, running) = (BackupRank(request, now: context.now), partitionsWithScans.sorted().flatMap(ranks))
+        let (rank, backups) = (BackupRank(request, now: context.now), backups())
+        let running: [BackupRank] = singleScanRanks + backups.compactMap(\.rank)
         let tokenScansAtLimit = rank.tokenScansIfAtQuota(among: running, limit: maximumScans)
-        let mayBegin = running.count < maximumScans && tokenScansAtLimit == nil
+        let mayBegin: Bool =
+            running.count < maximumScans && tokenScansAtLimit == nil
+            || request.pass != nil && backups.contains { $0.id == request.backupID }
         partitionsWithScans.insert(partition)
         var (reply, corruptKey) = replica.backUp(
             request, newScanBytes: mayBegin ? bytesPerScan : nil, now: context.now, wallTime: context.wallTime)
@@ -53,13 +66,89 @@ final class BackupRequests {
             let error = StorageError(.damaged, "a backup found a corrupt record")
             integrityChecker.handleCorruptRecord(partition, corruptKey, error, wasFoundInThisTurn: true)
         }
-        guard reply.state == .complete else { return completion(.backup(reply)) }
-        // The barrier confirms that the scanned records are committed. With the `.internalRead` origin it is never
+        guard reply.state == .complete else { return expireRecords(of: reply, completion: completion) }
+        // The barrier confirms that the scanned records are committed. As an internal read it is never
         // retried or forwarded, so it can only succeed under the ballot with which the records were scanned.
-        operations.begin(
-            partition, .barrier, deadline: deadline,
-            from: .internalRead { [reply] in completion(.backup($0 == .barrierPassed ? reply : BackupReply(.waiting))) }
-        )
+        operations.beginBackgroundRead(.barrier, in: partition, deadline: deadline) { [reply] in
+            completion(.backup($0 == .barrierPassed ? reply : BackupReply(.waiting)))
+        }
+    }
+
+    /// Sends the reply once its expired records have tombstones, which then replace them in the next pass. If that
+    /// fails, the backup keeps those records with their expiry times.
+    private func expireRecords(of reply: BackupReply, completion: @escaping @Sendable (PeerReply?) -> Void) {
+        let now: UInt64 = context.wallTime
+        let expired: [KeyRecord] = reply.records.filter {
+            !$0.record.isTombstone && $0.record.expiresAt != 0 && $0.record.expiresAt <= now
+        }
+        var remaining: Int = expired.count
+        guard remaining > 0 else { return completion(.backup(reply)) }
+        expiries.commit(expired) { _, _, _ in
+            remaining -= 1
+            if remaining == 0 { completion(.backup(reply)) }
+        }
+    }
+
+    /// Round 1 of a cut: each scan of the backup begins a pass, and later writes are held.
+    func cut(_ id: BackupID, in partitions: [PartitionID], limit: UInt32) -> PeerReply {
+        let copied: [PartitionID] = partitions.filter { replicas[$0]?.cutBackup(id) == true }
+        let (hold, held) = holds.begin(copied, range: HeldRange(prefix: id.prefix), limit: limit)
+        return .held(id: hold, held)
+    }
+
+    /// Keeps the backup's scans alive, or ends them. Returns the partitions that the client should download now.
+    func poll(_ id: BackupID, ends: Bool) -> [PartitionID] {
+        let backups: [BackupMemory] = backups()
+        guard let backup = backups.first(where: { $0.id == id }) else { return [] }
+        control(backup, ends ? .end : .keepAlive(now: context.now))
+        return backup.urgentPartitions(share: share(of: backup, among: backups))
+    }
+
+    /// Starts queued expiries, and keeps each backup within its share of memory.
+    func advance() {
+        expiries.endTurn()
+        guard !partitionsWithScans.isEmpty, context.now >= lastMemoryCheckAt + Self.memoryCheckMilliseconds else {
+            return
+        }
+        lastMemoryCheckAt = context.now
+        let all: [BackupMemory] = backups()
+        for backup in all {
+            let share: Int = share(of: backup, among: all)
+            control(backup, .limitQueue(bytes: share / 2))
+            guard backup.exceeds(share) else { continue }
+            // Another cut costs the client less than another copy of a partition.
+            control(backup, .dropCut)
+            while let rest = backups().first(where: { $0.id == backup.id }), rest.exceeds(share),
+                let partition = rest.largestScan
+            {
+                replicas[partition]?.controlBackup(backup.id, .overflow)
+            }
+        }
+    }
+
+    /// The memory is divided evenly, and a backup with a read-only token gets at most half.
+    private func share(of backup: BackupMemory, among backups: [BackupMemory]) -> Int {
+        let count: Int = max(backups.count + singleScanRanks.count, backup.rank?.isReadOnly == true ? 2 : 1)
+        return context.settings.maximumTotalBackupQueueBytes / count
+    }
+
+    private func backups() -> [BackupMemory] {
+        partitionsWithScans = partitionsWithScans.filter { replicas[$0]?.machine.activeBackups ?? 0 > 0 }
+        var backups: [BackupMemory] = []
+        for partition in partitionsWithScans.sorted() {
+            for usage in replicas[partition]?.machine.backupUsages ?? [] {
+                if let index = backups.firstIndex(where: { $0.id == usage.id }) {
+                    backups[index].scans.append((partition, usage))
+                } else {
+                    backups.append(BackupMemory(id: usage.id, scans: [(partition, usage)]))
+                }
+            }
+        }
+        return backups
+    }
+
+    private func control(_ backup: BackupMemory, _ control: BackupControl) {
+        for scan in backup.scans { replicas[scan.partition]?.controlBackup(backup.id, control) }
     }
 
     /// Raises the partition's ballot counter, which is the first component of new versions, to at least `counter`.
@@ -74,12 +163,15 @@ final class BackupRequests {
 
     /// Aborts a scan. Its client receives `.lost`, and restarts the scan of the partition.
     private func dropScan(_ rank: BackupRank) {
+        if let backup = backups().first(where: { $0.rank == rank }) { return control(backup, .end) }
         guard let partition = partitionsWithScans.sorted().first(where: { ranks(in: $0).contains(rank) }) else {
             return
         }
         replicas[partition]?.dropBackup(rank)
     }
 
-    /// The rank of each backup scan that is running in the partition.
+    private var singleScanRanks: [BackupRank] { partitionsWithScans.sorted().flatMap(ranks) }
+
+    /// The rank of each scan in the partition that does not belong to a backup from one moment.
     private func ranks(in partition: PartitionID) -> [BackupRank] { replicas[partition]?.machine.backupRanks ?? [] }
 }

@@ -10,6 +10,13 @@ public protocol BackupSource: Sendable {
     /// `.complete` means that all records of the scan are committed.
     func backUp(_ partition: PartitionID, _ request: BackupRequest) async -> BackupReply
 
+    /// Takes a cut across the backup's partitions, at which each scan begins a pass. Needs `ClusterLevel.cuts`.
+    func cutBackup(_ id: BackupID) async -> BackupCutResult
+
+    /// Keeps the backup's scans alive, or ends them. Returns the partitions whose changes the client should download
+    /// now, because their leaders are short of memory. Needs `ClusterLevel.cuts`.
+    func pollBackup(_ id: BackupID, ends: Bool) async -> [PartitionID]
+
     /// Durably makes the first component of the partition's future versions at least `counter`.
     /// Returns `false` if the change was not confirmed within two seconds; it may still take
     /// effect.

@@ -81,7 +81,8 @@ final class ExpiryDeleter {
 
     /// Deletes an expired key by reading it: a read on the leader turns an expired value into a tombstone.
     private func readExpired(_ key: Key, in partition: PartitionID) {
-        operations.beginBackgroundRead(key, in: partition, deadline: context.now + Self.expiryTimeoutMilliseconds) {
+        let deadline: UInt64 = context.now + Self.expiryTimeoutMilliseconds
+        operations.beginBackgroundRead(.get(key), in: partition, deadline: deadline) {
             [unowned self] _ in
             if deletingFromQueue.remove(key) == nil { deletingFromSearch.remove(key) }
         }

@@ -13,6 +13,8 @@ struct LeaderPageMerge {
     private var keyCount: Int = 0
     /// The key up to which all pages are complete; `nil` if no page ended early.
     private var completeUpTo: Key?
+    /// The ends of the pages that had fewer entries than the request's limit only because no more were requested.
+    private var endsOfShares: [Key] = []
 
     init(_ request: ListRequest, partitionCount: Int) {
         self.request = request
@@ -23,12 +25,20 @@ struct LeaderPageMerge {
     /// the group may still have committed keys in the leader's other partitions, which the leader has skipped.
     var mayLackGroups: Bool { uncommitted.contains { group(of: $0) != nil } }
 
+    /// Whether the page would be longer if every leader had been asked for a whole page.
+    var isShortenedByShare: Bool {
+        guard let completeUpTo, endsOfShares.contains(completeUpTo) else { return false }
+        return entries.count { $0.key <= completeUpTo } < request.limit
+    }
+
     /// Adds a leader's page, and returns the partitions that it lacks. Returns `nil` if the reply is not a page.
-    mutating func add(_ received: LeaderReply) -> [PartitionID]? {
+    /// - Parameter limit: the number of entries that the leader was asked for.
+    mutating func add(_ received: LeaderReply, limit: Int) -> [PartitionID]? {
         guard case .list(let page, let end, let unavailable, let trimmed)? = received.reply else { return nil }
         // A count cannot be truncated, so it must end where the leader that has counted the partition stopped.
         if request.trimming.countsOnly, unavailable.count == received.partitions.count { return unavailable }
         if let end { completeUpTo = min(completeUpTo ?? end, end) }
+        if let end, page.count >= limit, limit < request.limit { endsOfShares.append(end) }
         keyCount += trimmed.keyCount
         let excluded = Set(unavailable)
         for (index, found) in page.enumerated() {

@@ -25,6 +25,9 @@ struct MergedScan {
     private var heads: [(key: Key, cursor: Int)] = []
     /// The cursors that must be refilled before the next entry is known.
     private var drained: [Int]
+    /// The entries that replace or add to the stored ones, in descending order.
+    private var withheld: [(partition: PartitionID, entry: ScanPage.Entry)]
+    private var steps: [ListingStep] = []
 
     /// The number of entries that were taken, plus those that cost time without being returned: keys whose purge has
     /// not been flushed, and one for each partition in which a group was skipped.
@@ -33,24 +36,54 @@ struct MergedScan {
     private(set) var failures: [(partition: PartitionID, error: StorageError)] = []
 
     /// - Parameter mayBlock: if `false`, a read that would be slow only starts a prefetch, and ends the scan.
-    init(_ partitions: [PartitionID], _ request: ListRequest, storage: NodeStorage, mayBlock: Bool) {
+    /// - Parameter withheld: records of these partitions that take precedence over the stored ones.
+    init(
+        _ partitions: [PartitionID], _ request: ListRequest, storage: NodeStorage, mayBlock: Bool,
+        withheld: [PartitionID: [Key: Record]]
+    ) {
+        self.withheld = []
+        for (partition, records) in withheld {
+            for (key, record) in records where key.hasPrefix(request.prefix) && request.after.map({ $0 < key }) != false
+            {
+                var header: Record = record
+                if !header.isTombstone { header.value = [] }
+                self.withheld.append((partition, ScanPage.Entry(key: key, record: header)))
+            }
+        }
+        self.withheld.sort { $0.entry.key > $1.entry.key }
         self.storage = storage
         self.mayBlock = mayBlock
-        let limit: Int = min(64, request.limit * 2 / max(1, partitions.count) + 4)
+        // Most partitions then need one scan: it covers their mean share of the page and two standard deviations.
+        let share: Int = request.limit / max(1, partitions.count)
+        let limit: Int = min(64, share + Int(2 * Double(share).squareRoot()) + 4)
         cursors = partitions.map {
             let scan = ScanRequest(
                 partition: $0, after: request.after, prefix: request.prefix, limit: limit, values: false)
             return Cursor(request: scan, readAhead: 2 * limit)
         }
         drained = Array(cursors.indices)
+        steps.reserveCapacity(cursors.count)
     }
 
-    var isAtEnd: Bool { heads.isEmpty && drained.isEmpty }
+    var isAtEnd: Bool { heads.isEmpty && drained.isEmpty && withheld.isEmpty }
+
+    /// Takes the reads so far, in order of partition and then of key.
+    mutating func takeSteps() -> [ListingStep] {
+        steps.sort { $0.request.partition < $1.request.partition }
+        return exchange(&steps, with: [])
+    }
 
     /// Takes the entry with the smallest key. Returns `nil` at the end, or if entries are being prefetched.
     mutating func next() -> (partition: PartitionID, entry: ScanPage.Entry)? {
         if !drained.isEmpty { drained = drained.filter { !refill($0) } }
-        guard drained.isEmpty, let index = heads.popLast()?.cursor else { return nil }
+        guard drained.isEmpty else { return nil }
+        guard let key = withheld.last?.entry.key, key <= heads.last?.key ?? key else { return nextStored() }
+        if key == heads.last?.key { _ = nextStored() } else { examinedCount += 1 }
+        return withheld.popLast()
+    }
+
+    private mutating func nextStored() -> (partition: PartitionID, entry: ScanPage.Entry)? {
+        guard let index = heads.popLast()?.cursor else { return nil }
         let entry: ScanPage.Entry = cursors[index].buffered[cursors[index].position]
         cursors[index].position += 1
         examinedCount += 1
@@ -60,6 +93,7 @@ struct MergedScan {
 
     /// Skips all keys up to and including `last`, by seeking.
     mutating func skip(through last: Key) {
+        while let key = withheld.last?.entry.key, key <= last { withheld.removeLast() }
         var behind: [Int] = exchange(&drained, with: [])
         while let head = heads.last, head.key <= last { behind.append(heads.removeLast().cursor) }
         for index in behind {
@@ -96,7 +130,8 @@ struct MergedScan {
         do {
             let readAhead: Int? = mayBlock ? nil : cursors[index].readAhead
             guard let ready = try storage.listingStep(request, readAhead: readAhead) else { return false }
-            step = ready
+            steps.append(ready)
+            step = (ready.entries, ready.resumeAfter)
         } catch {
             failures.append((request.partition, error))
         }

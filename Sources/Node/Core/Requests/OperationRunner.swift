@@ -11,7 +11,12 @@ final class OperationRunner {
     /// How long a write by a partition's application (such as Redis) may wait for the write buffer to be flushed. The
     /// wait is limited because the application's other requests, including its deletes, queue behind the write.
     private static let applicationFlushMilliseconds: UInt64 = 1_000
+    /// How long a front end may take from computing an expiry to submitting the write.
+    private static let submissionMilliseconds: UInt64 = 1_000
 
+    /// While set, no operation is forwarded at level 12, because its expiry may come from a wrong clock: see
+    /// `TimeKeeper`.
+    var awaitsClusterTime = true
     let outcomeMonitor: OutcomeMonitor
     private let context: CoreContext
     private let cluster: ClusterState
@@ -23,6 +28,7 @@ final class OperationRunner {
     private var largePrefetch: LargeTransactionPrefetch
     /// The rejection that all further operations receive during a shutdown.
     private var shutdownRejection: OperationRejection?
+    private var rejectsExpiriesUntil: UInt64 = 0
     /// When this node last received client traffic: an operation, or a record that another node's leader replicated for
     /// a client's write.
     private(set) var lastClientTrafficAt: UInt64 = 0
@@ -65,6 +71,8 @@ final class OperationRunner {
         guard !expired.isEmpty else { return [] }
         let renewing = router.all.filter { pending in
             guard pending.operation.isWrite else { return false }
+            // These are the deletes of `ExpiryCommitter`.
+            if case .internalRead = pending.origin { return false }
             let arrival: UInt64 = context.wallTime - min(context.wallTime, now - min(now, pending.begunAt))
             return pending.operation.keys.contains { expired[$0].map { arrival <= $0 } ?? false }
         }
@@ -73,8 +81,10 @@ final class OperationRunner {
 
     // MARK: Starting
 
+    /// - Parameter confirmation: that of the peer which has forwarded a get.
     func begin(
-        _ partition: PartitionID, _ operation: Operation, deadline: UInt64, from origin: PendingOperation.Origin
+        _ partition: PartitionID, _ operation: Operation, deadline: UInt64, from origin: PendingOperation.Origin,
+        confirmation: ReadConfirmation? = nil
     ) {
         if operation.isWrite { counters.writes += 1 } else { counters.reads += 1 }
         recordClientTraffic()
@@ -84,7 +94,21 @@ final class OperationRunner {
         if let rejection = admissionRejection() {
             return deliver(Router.FinishedOperation(pending, .rejected(rejection)), by: nil)
         }
+        if now < rejectsExpiriesUntil, pending.isClientWriteWithExpiry {
+            return deliver(Router.FinishedOperation(pending, .rejected(.electing)), by: nil)
+        }
+        if let confirmation, case .peer(let node, _) = origin, case .get(let key) = operation,
+            let outcome = quickVoter(in: partition, with: node)?
+                .read(key, confirmedBy: node, confirmation, at: context.wallTime)
+        {
+            return deliver(Router.FinishedOperation(pending, outcome), by: me)
+        }
         route(peers.newID(), pending)
+    }
+
+    /// The replica for a confirmed get. A slow backend has none, because its lookups must wait for a prefetch.
+    private func quickVoter(in partition: PartitionID, with peer: NodeID) -> LocalReplica? {
+        context.prefetcher.isSlow || cluster.level < ClusterLevel.cuts ? nil : replicas.voter(in: partition, with: peer)
     }
 
     /// Starts the operations of a client's batch.
@@ -103,10 +127,10 @@ final class OperationRunner {
 
     /// Starts a read that no client requested. It does not slow down repairs as client traffic does.
     func beginBackgroundRead(
-        _ key: Key, in partition: PartitionID, deadline: UInt64, completion: @escaping (Outcome) -> Void
+        _ read: Operation, in partition: PartitionID, deadline: UInt64, completion: @escaping (Outcome) -> Void
     ) {
         let savedTrafficTime = lastClientTrafficAt
-        begin(partition, .get(key), deadline: deadline, from: .internalRead(completion))
+        begin(partition, read, deadline: deadline, from: .internalRead(completion))
         lastClientTrafficAt = savedTrafficTime
     }
 
@@ -172,6 +196,8 @@ final class OperationRunner {
         return false
     }
 
+    /// It is inlined so that `begin` need not copy its operation out of `pending`.
+    @inline(__always)
     private func route(_ id: UInt64, _ pending: consuming PendingOperation) {
         let (partition, operation) = (pending.partition, pending.operation)
         switch router.route(id, pending, in: self) {
@@ -179,6 +205,12 @@ final class OperationRunner {
             runLocally(id, operation, in: partition)
         case .forward(let request, let node):
             counters.forwarded += 1
+            if case .operation(_, .get(let key), let timeout) = request,
+                let confirmation = quickVoter(in: partition, with: node)?.confirmRead(of: key, to: node)
+            {
+                let get: PeerRequest = .confirmedGet(partition, key, confirmation, timeoutMilliseconds: timeout)
+                return peers.post(.request(id: id, get), to: node)
+            }
             peers.post(.request(id: id, request), to: node)
         case .wait:
             break
@@ -189,13 +221,13 @@ final class OperationRunner {
         guard let replica = replicas[partition] else { return finish(id, .rejected(.notLeader(leader: nil))) }
         if operation.isWrite, !admitWrite(id, operation, in: partition) { return }
         if largePrefetch.enqueueIfLarge(
-            id, operation, in: partition, isBackupRunning: replica.machine.activeBackups > 0)
+            id, operation, in: partition, isBackupRunning: replica.backupNeedsOldValues)
         {
             router.setStage(id, isPrefetching: true)
             return advanceLargePrefetch()
         }
         if context.prefetcher.isSlow || !prefetch.isEmpty, replica.machine.isLeading {
-            let isBackupRunning = replica.machine.activeBackups > 0
+            let isBackupRunning = replica.backupNeedsOldValues
             switch prefetch.admit(
                 id, operation, in: partition, storage: context.storage, isBackupRunning: isBackupRunning)
             {
@@ -250,6 +282,15 @@ final class OperationRunner {
             return !pending.stage.mayHaveBeenProposed
         }
         for id in queued { finish(id, .rejected(.electing)) }
+    }
+
+    /// Rejects the clients' writes whose expiry was computed from a wall clock that has turned out to be wrong. Some of
+    /// them may still be on their way from a front end. They are not applied, so clients send them again.
+    func rejectWritesWithExpiry() {
+        rejectsExpiriesUntil = now + Self.submissionMilliseconds
+        for id in router.ids(where: { !$0.stage.mayHaveBeenProposed && $0.isClientWriteWithExpiry }) {
+            if let finishedOperation = router.abandon(id, .electing, in: self) { deliver(finishedOperation, by: nil) }
+        }
     }
 
     func peerDisconnected(_ peer: NodeID) {
@@ -345,6 +386,8 @@ extension OperationRunner: RoutingView {
         return replica.machine.isMember ? .follower(of: replica.machine.leader) : .nonMember
     }
 
-    func isConnected(_ node: NodeID) -> Bool { peers.connected.contains(node) }
+    func isConnected(_ node: NodeID) -> Bool {
+        !(awaitsClusterTime && cluster.level >= ClusterLevel.cuts) && peers.connected.contains(node)
+    }
     func acceptsOperations(_ node: NodeID) -> Bool { peers.acceptsOperations(node) }
 }

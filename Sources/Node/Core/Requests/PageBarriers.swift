@@ -10,36 +10,45 @@ struct PageBarriers {
     /// space for. The timeout is short because a prefix delete, which frees space, still needs the page.
     private static let fullDiskTimeoutMilliseconds: UInt64 = 500
 
-    private let partitionCount: Int
     private var groups: [BarrierGroup] = []
 
-    init(partitionCount: Int) { self.partitionCount = partitionCount }
-
-    /// Holds a page back until the barriers of `partitions` have finished. The response reports as unavailable the
-    /// partitions in `unavailable`, those that the page could not read completely, and those whose barrier failed.
+    /// Holds a page back until the barriers of `partitions` have finished. Those whose barrier failed become
+    /// unavailable.
     mutating func add(
-        _ page: PageMerge, of partitions: [PartitionID], unavailable: Set<PartitionID>, deadline: UInt64,
+        _ page: ScannedPage, of partitions: [PartitionID], deadline: UInt64,
         completion: @escaping @Sendable (PeerReply?) -> Void
     ) {
         let group: BarrierGroup = groups.first { $0.partitions == partitions } ?? BarrierGroup(partitions)
         if group.pageCompletions.isEmpty { groups.append(group) }
         group.deadline = min(group.deadline, deadline)
-        group.pageCompletions.append { [partitionCount] failed in
-            let unavailable: Set<PartitionID> = unavailable.union(page.incompletePartitions + failed)
-            completion(page.reply(unavailable: unavailable, partitionCount: partitionCount))
+        group.pageCompletions.append { failed in
+            page.unavailable.formUnion(failed)
+            page.whenChecked(completion)
         }
     }
 
     /// Starts the barriers. Must be called directly after the scans.
     mutating func begin(on operations: OperationRunner, now: UInt64) {
-        for group in exchange(&groups, with: []) {
-            group.finishIfComplete()
-            for partition in group.partitions {
-                let limit: UInt64 = operations.lacksSpace(in: partition) ? now + Self.fullDiskTimeoutMilliseconds : .max
-                operations.begin(
-                    partition, .barrier, deadline: min(group.deadline, limit),
-                    from: .internalRead { group.recordBarrier(partition, hasPassed: $0 == .barrierPassed) })
-            }
+        for group in exchange(&groups, with: []) { Self.begin(group, on: operations, now: now) }
+    }
+
+    /// Starts a barrier in each partition now, and passes those that fail to `completion`.
+    static func run(
+        in partitions: [PartitionID], on operations: OperationRunner, now: UInt64, deadline: UInt64,
+        completion: @escaping (_ failed: [PartitionID]) -> Void
+    ) {
+        let group = BarrierGroup(partitions)
+        (group.deadline, group.pageCompletions) = (deadline, [completion])
+        begin(group, on: operations, now: now)
+    }
+
+    private static func begin(_ group: BarrierGroup, on operations: OperationRunner, now: UInt64) {
+        group.finishIfComplete()
+        for partition in group.partitions {
+            let limit: UInt64 = operations.lacksSpace(in: partition) ? now + Self.fullDiskTimeoutMilliseconds : .max
+            operations.begin(
+                partition, .barrier, deadline: min(group.deadline, limit),
+                from: .internalRead { group.recordBarrier(partition, hasPassed: $0 == .barrierPassed) })
         }
     }
 }

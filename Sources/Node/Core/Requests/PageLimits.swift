@@ -8,6 +8,9 @@ enum PageLimits {
     /// The maximum number of corrupt records that one page skips. It is limited because a leader queries all replicas
     /// for each corrupt record.
     static let maximumCorruptRecords = 64
+    /// The maximum number of expired records that one page skips. It is limited because the page waits for their
+    /// tombstones.
+    static let maximumExpiredRecords = 1_024
 
     /// How many values of these lengths fit into one page. The first value always fits.
     static func fittingCount(_ lengths: some Sequence<Int>) -> Int {

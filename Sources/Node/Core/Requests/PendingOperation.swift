@@ -66,6 +66,17 @@ struct PendingOperation {
     /// When this node first found no reachable leader for the operation.
     var leaderlessSince: UInt64?
 
+    var isClientWriteWithExpiry: Bool { origin.isClient && Self.setsExpiry(operation) }
+
+    private static func setsExpiry(_ operation: Operation) -> Bool {
+        switch operation {
+        case .put(_, _, let expiresAt, _), .increment(_, _, let expiresAt):
+            expiresAt != 0 && expiresAt != Operation.keptExpiry
+        case .transaction(let transaction): (transaction.then + transaction.otherwise).contains(where: setsExpiry)
+        default: false
+        }
+    }
+
     /// Returns the outcome to send to the forwarding peer. If a congested link could not carry it, returns an
     /// `.overloaded` rejection instead, because the peer would otherwise wait until its timeout.
     func outcomeForPeer(_ outcome: Outcome, isCongested: @autoclosure () -> Bool) -> Outcome {

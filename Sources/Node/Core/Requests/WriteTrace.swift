@@ -37,7 +37,7 @@ final class WriteTrace: Sendable {
         var isFinished = false
     }
 
-    private static let maximumVersions = 1_024
+    fileprivate static let maximumVersions = 1_024
 
     let partition: PartitionID
     private let members: [(id: NodeID, name: String)]
@@ -99,8 +99,17 @@ final class WriteTraces {
     func recordAcknowledgement(_ partition: PartitionID, _ input: Input) {
         // Drop finished traces, or every later message would be compared with them.
         traces.removeAll(where: \.isFinished)
-        guard case .message(let node, let header, .accepted(let sequence)) = input else { return }
-        let version = Version(ballot: header.ballot, sequence: sequence)
-        for trace in traces where trace.partition == partition { trace.recordStored(version, by: node) }
+        guard case .message(let node, let header, let message) = input else { return }
+        let sequences: [UInt64] =
+            switch message {
+            case .accepted(let sequence): [sequence]
+            case .applied(let range): Array(AnySequence(range).prefix(WriteTrace.maximumVersions))
+            default: []
+            }
+        for trace in traces where trace.partition == partition {
+            for sequence in sequences {
+                trace.recordStored(Version(ballot: header.ballot, sequence: sequence), by: node)
+            }
+        }
     }
 }

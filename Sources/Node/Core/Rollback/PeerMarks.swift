@@ -32,6 +32,7 @@ struct PeerMarks {
         marks = marks.filter { nodes.contains($0.key) }
         (isDirty, nextSaveAt) = (false, context.now + Self.saveInterval)
         context.save(marks.values.sorted { $0.node < $1.node }, as: Self.metadataName)
+        context.saveClusterTime()
     }
 }
 

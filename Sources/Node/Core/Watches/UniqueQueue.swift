@@ -16,4 +16,14 @@ struct UniqueQueue {
         members.remove(id)
         return id
     }
+
+    /// Removes and returns those of the first `count` IDs that satisfy `isTaken`.
+    mutating func take(amongFirst count: Int, where isTaken: (Int) -> Bool) -> [Int] {
+        let taken: [Int] = order.prefix(count).filter(isTaken)
+        guard !taken.isEmpty else { return [] }
+        members.subtract(taken)
+        let kept: [Int] = order.prefix(count).filter(members.contains)
+        order.replaceSubrange(0..<kept.count + taken.count, with: kept)
+        return taken
+    }
 }

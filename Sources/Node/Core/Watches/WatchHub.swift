@@ -127,7 +127,7 @@ final class WatchHub {
             }
         }
         let concurrency: Int = memory.bytes < limits.maximumTotalBytes ? limits.catchUpPollsPerLeader : 1
-        work.polls += catchUpQueue.takePolls(concurrency: concurrency) { watchers[$0]?.catchUpPoll(to: $1) }
+        work.polls += catchUpQueue.takePolls(concurrency: concurrency) { watchers[$0] }
         return work
     }
 
@@ -147,12 +147,15 @@ final class WatchHub {
         _ response: WatchPoll.Response, to poll: WatchPoll, _ now: UInt64, _ routes: some WatchRoutes
     ) -> [WatchPoll] {
         switch poll.purpose {
-        case .catchUp(let id):
-            catchUpQueue.finish(id, at: poll.node)
-            guard let madeProgress = watchers[id]?.catchUp(by: response, to: poll, memory: memory, now: now) else {
-                return []
+        case .catchUp(let ids):
+            catchUpQueue.finish(ids, at: poll.node)
+            let batch: ChangeBatch? = ChangeBatch(response.changes, in: memory).filter { poll.scope.matches($0.key) }
+            for id in ids {
+                guard let madeProgress = watchers[id]?.catchUp(by: response, to: poll, batch: batch, now: now) else {
+                    continue
+                }
+                if madeProgress { pendingWatchers.append(id) } else { watchersToRetry.append(id) }
             }
-            if madeProgress { pendingWatchers.append(id) } else { watchersToRetry.append(id) }
             return []
         case .probe(let id), .follow(let id, _):
             guard let feedWatchers = watchersByFeed[id], !feedWatchers.feed.hasReplaced(poll) else { return [] }

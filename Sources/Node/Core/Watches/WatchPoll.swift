@@ -13,8 +13,8 @@ struct WatchPoll: Sendable {
         /// Waits for changes in the partitions that `node` leads. `generation` numbers the feed's polls to that node.
         /// The response is ignored if the feed has started a later generation by then.
         case follow(feed: Int, generation: Int)
-        /// Fetches the changes between a watcher's position and the position of its feed.
-        case catchUp(watcher: Int)
+        /// Fetches the changes between the position that these watchers have in common and the position of their feed.
+        case catchUp(watchers: [Int])
     }
 
     struct Response {
@@ -29,7 +29,7 @@ struct WatchPoll: Sendable {
         var misroutedPartitions: [PartitionID] = []
     }
 
-    let purpose: Purpose
+    var purpose: Purpose
     let node: NodeID
     let scope: WatchScope
     let partitions: [WatchedPartition]

@@ -150,19 +150,23 @@ final class Watcher {
         let ledPartitions: [Int] = detachedPositions.keys.filter { feed.leaders[$0] == node }.sorted()
         guard !ledPartitions.isEmpty else { return nil }
         return WatchPoll(
-            purpose: .catchUp(watcher: id), node: node, scope: scope,
+            purpose: .catchUp(watchers: [id]), node: node, scope: scope,
             partitions: ledPartitions.map { WatchedPartition($0, after: position(in: $0)) }, waitMilliseconds: 0)
     }
 
+    /// Whether the poll has this watcher's scope, and the watcher is detached at each of the poll's positions.
+    func needs(_ poll: WatchPoll) -> Bool {
+        poll.scope == scope && poll.partitions.allSatisfy { detachedPositions[$0.index] == .some($0.version) }
+    }
+
     /// Applies the response to a catch-up poll. Returns whether the watcher made any progress.
-    func catchUp(by response: WatchPoll.Response, to poll: WatchPoll, memory: ChangeBatch.MemoryUsage, now: UInt64)
-        -> Bool
-    {
+    /// - Parameter batch: the response's changes that match the poll's scope.
+    func catchUp(by response: WatchPoll.Response, to poll: WatchPoll, batch: ChangeBatch?, now: UInt64) -> Bool {
         // After a leader change, another poll may have fetched the same changes.
-        guard poll.partitions.allSatisfy({ detachedPositions[$0.index] == .some($0.version) }) else { return false }
+        guard needs(poll) else { return false }
         if gap == nil, !response.gaps.isEmpty { gap = (now, cursor) }
         gapPartitions.formUnion(response.gaps)
-        enqueue(ChangeBatch(response.changes, in: memory).filter { scope.matches($0.key) })
+        enqueue(batch)
         var madeProgress: Bool = !response.changes.isEmpty
         for (index, version) in response.newPositions { detachedPositions[index] = version }
         if PendingWatchPoll.mayFillResponse(response.changes) { return true }

@@ -11,6 +11,8 @@ struct BackupQueue: Sendable {
     private var baseOffset: UInt64 = 0
     private var sentCount = 0
     private(set) var unsentBytes = 0
+    /// The size of all records, including those that were sent.
+    private(set) var bytes = 0
 
     var isEmpty: Bool { records.isEmpty }
     var endOffset: UInt64 { baseOffset + UInt64(records.count) }
@@ -19,12 +21,21 @@ struct BackupQueue: Sendable {
     mutating func append(_ entry: KeyRecord) {
         records.append(entry)
         unsentBytes += BackupReply.cost(of: entry)
+        bytes += BackupReply.cost(of: entry)
+    }
+
+    mutating func removeUnsent() -> [KeyRecord] {
+        let unsent = Array(records[sentCount...])
+        records.removeLast(unsent.count)
+        (bytes, unsentBytes) = (bytes - unsentBytes, 0)
+        return unsent
     }
 
     /// Discards the records before `acknowledged`. Returns `false` if reading cannot continue at `offset`.
     mutating func seek(to offset: UInt64, acknowledged: UInt64) -> Bool {
         guard baseOffset <= acknowledged, acknowledged <= offset, offset <= firstUnsentOffset else { return false }
         let count = Int(acknowledged - baseOffset)
+        bytes -= records[..<count].reduce(0) { $0 + BackupReply.cost(of: $1) }
         records.removeFirst(count)
         (baseOffset, sentCount) = (acknowledged, sentCount - count)
         // A finished scan is kept for retries, so its array's memory is released here.

@@ -16,6 +16,8 @@ package struct BackupRank: Comparable, Sendable {
         lastUsedAt = now
     }
 
+    package var isReadOnly: Bool { readOnlyTokenID != nil }
+
     package static func < (one: BackupRank, other: BackupRank) -> Bool {
         (one.priority, one.lastUsedAt) < (other.priority, other.lastUsedAt)
     }

@@ -15,8 +15,13 @@ struct BackupCut: Sendable {
     func includes(_ version: Version) -> Bool { version < firstExcludedVersion }
 }
 
-/// Reads a partition as of a `BackupCut` while writes continue, by copy-on-write.
+/// Reads a partition while writes continue, in one of two ways.
 ///
+/// A scan with a `tracker` reads current records, and sends the keys that change afterwards in further passes. Its cut
+/// comes last, so that it can be the same moment in all partitions. It sends expired records until they have
+/// tombstones, because a key must not return after a backup has omitted it.
+///
+/// A scan with an `initialCut` reads the partition as of that cut, by copy-on-write.
 /// The first write to a key that the scan has not reached yet queues the old record for the client, and the scan skips
 /// records that are newer than the cut. Each key is therefore returned once, and no list of changed keys is needed.
 struct BackupScan: Sendable {
@@ -28,10 +33,10 @@ struct BackupScan: Sendable {
     /// before they are used.
     private static let maximumStalls = 256
 
-    let requestID: UInt64
-    let prefix: [UInt8]
+    let id: BackupID
     let scanID: Version
-    private let cut: BackupCut
+    private let initialCut: BackupCut?
+    private(set) var tracker: ChangeTracker?
     /// The scan's position: all keys up to and including this one have been scanned.
     private var position: Key?
     private var hasReachedEnd = false
@@ -42,7 +47,7 @@ struct BackupScan: Sendable {
     /// The value of `Integrity.rangeCount` when the scan last had to wait for a page of keys. An increase shows that
     /// the integrity check is making progress.
     private var rangeCountAtLastWait = 0
-    private let maximumUnsentBytes: Int
+    var maximumUnsentBytes: Int
     var rank: BackupRank
     /// The key of a corrupt record, which blocks the scan until it is repaired.
     var corruptKey: Key?
@@ -53,30 +58,93 @@ struct BackupScan: Sendable {
     ) {
         self.rank = rank
         self.maximumUnsentBytes = maximumUnsentBytes
-        requestID = request.id
-        prefix = request.prefix
+        id = request.backupID
         self.scanID = scanID
-        self.cut = cut
+        initialCut = request.pass == nil ? cut : nil
+        tracker = request.pass.map(ChangeTracker.init)
         self.position = position
     }
 
     /// Whether the scan holds records or may still queue some.
-    var isActive: Bool { failure == nil && !(hasReachedEnd && queue.isEmpty) }
+    var isActive: Bool { failure == nil && (tracker != nil || !(hasReachedEnd && queue.isEmpty)) }
+
+    /// Whether a write may have to read the record that it replaces.
+    var needsOldValues: Bool { tracker == nil ? isActive : tracker?.cut != nil && tracker?.isPassFinished == false }
+
+    var usage: BackupUsage {
+        BackupUsage(
+            id: id, rank: rank, changeBytes: tracker?.bytes ?? 0, queueBytes: queue.bytes,
+            unsentBytes: queue.unsentBytes)
+    }
+
+    private var prefix: [UInt8] { id.prefix }
+
+    /// Must be called before the key's record is replaced.
+    mutating func recordWrite(
+        _ key: Key, _ record: Record, replacing storedVersion: LookupResult<Version>, store: some ReplicaStore
+    ) {
+        guard failure == nil, key.bytes.starts(with: prefix) else { return }
+        if let initialCut {
+            preserveOldRecord(key, storedVersion, before: record.version, cut: initialCut, store: store)
+        } else if !hasReachedEnd, isAheadOfScan(key) {
+            writesSinceStep += 1
+        } else if !key.isProbe {
+            track(key, record, store: store)
+        }
+    }
+
+    private mutating func track(_ key: Key, _ record: Record, store: some ReplicaStore) {
+        if let cut = tracker?.cut {
+            let change: ChangeTracker.Change? = tracker?[key]
+            if record.version < cut {
+                // The write completes a transaction from before the cut, or repairs a record.
+                if let change, change.version > record.version { return fail(.lost) }
+                tracker?.markSent(key)
+                return queue.append(KeyRecord(key: key, record: record))
+            }
+            if let change, tracker?.isInPass(change) == true {
+                if queue.unsentBytes < maximumUnsentBytes, let old = Self.record(key, change, store: store).value,
+                    old.version == change.version
+                {
+                    tracker?.markSent(key)
+                    queue.append(KeyRecord(key: key, record: old))
+                } else {
+                    dropCut()
+                }
+            }
+        }
+        tracker?.track(key, record)
+    }
+
+    /// Begins a pass that sends the changed keys as of `cut`. Returns `false` if the first copy is not finished.
+    mutating func beginPass(cut: Version) -> Bool {
+        guard failure == nil, hasReachedEnd, tracker != nil else { return false }
+        tracker?.beginPass(cut: cut)
+        return true
+    }
+
+    /// Frees the values that wait for the client, and tracks their keys instead. That costs the client another cut, but
+    /// not its copy.
+    mutating func dropCut() {
+        guard tracker?.cut != nil else { return }
+        for entry in queue.removeUnsent().reversed() where tracker?[entry.key] == nil {
+            tracker?.track(entry.key, entry.record)
+        }
+        tracker?.beginPass(cut: nil)
+    }
 
     /// Queues the key's current record if the scan still needs that record. Must be called before the record is
     /// replaced.
     /// - Parameters:
     ///   - storedVersion: the version that the store has for the key.
     ///   - version: the version of the record that will replace it.
-    mutating func preserveOldRecord(
-        _ key: Key, _ storedVersion: LookupResult<Version>, before version: Version, store: some ReplicaStore
+    private mutating func preserveOldRecord(
+        _ key: Key, _ storedVersion: LookupResult<Version>, before version: Version, cut: BackupCut,
+        store: some ReplicaStore
     ) {
         // If the cut includes the new version, the write completes a transaction or repairs a record. The old record is
         // then not needed, because the scan reads the new record later.
-        guard failure == nil, !hasReachedEnd, isAheadOfScan(key), key.bytes.starts(with: prefix), !cut.includes(version)
-        else {
-            return
-        }
+        guard !hasReachedEnd, isAheadOfScan(key), !cut.includes(version) else { return }
         writesSinceStep += 1
         guard storedVersion.isDefinite else { return fail(.lost) }
         guard let old = storedVersion.value, cut.includes(old) else { return }
@@ -99,8 +167,14 @@ struct BackupScan: Sendable {
         // Fail only this request and keep the scan, because a delayed duplicate of an earlier request also fails this
         // check.
         guard queue.seek(to: offset, acknowledged: request.acknowledged) else { return BackupReply(.lost) }
-        let (positionBefore, rangesBefore) = (position, rangeCountAtLastWait)
-        if offset == queue.firstUnsentOffset, oldestUncommitted.map(cut.includes) != true {
+        if let pass = request.pass, pass > tracker?.pass ?? .max {
+            tracker?.pass = pass
+            tracker?.beginPass(cut: nil)
+        }
+        let (positionBefore, rangesBefore, trackedBefore) = (position, rangeCountAtLastWait, tracker?.bytes)
+        let awaitsTransaction: Bool = oldestUncommitted.map(isBeforeCut) == true
+        if offset == queue.firstUnsentOffset, !awaitsTransaction {
+            enqueueChanges(integrity: &integrity, store: store)
             // The scan has to outpace inserts, or it would follow them forever.
             advance(
                 keys: min(Self.maximumKeysPerStep, keysToScan + 2 * writesSinceStep), integrity: &integrity,
@@ -109,13 +183,62 @@ struct BackupScan: Sendable {
         }
         let records = queue.read(from: offset)
         let next = BackupCursor(scan: scanID, offset: offset + UInt64(records.count))
-        if hasReachedEnd, next.offset == queue.endOffset {
-            return BackupReply(queue.isEmpty ? .complete : .scanned, records: records, next: next)
+        if hasReachedEnd, next.offset == queue.endOffset, tracker?.isPassFinished != false, !awaitsTransaction {
+            guard queue.isEmpty else { return BackupReply(.scanned, records: records, next: next) }
+            return BackupReply(.complete, next: next, cut: tracker?.cut)
         }
         // After a restart, no page can be verified until the integrity check has read the whole partition. That can
         // take minutes, so the check's progress counts as the scan's progress. Otherwise the client would give up.
-        let isStalled = records.isEmpty && position == positionBefore && rangeCountAtLastWait <= rangesBefore
+        let isStalled: Bool =
+            records.isEmpty && position == positionBefore && rangeCountAtLastWait <= rangesBefore
+            && tracker?.bytes == trackedBefore
         return BackupReply(isStalled ? .waiting : .scanning, records: records, next: next)
+    }
+
+    private func isBeforeCut(_ version: Version) -> Bool {
+        initialCut?.includes(version) ?? tracker?.cut.map { version < $0 } ?? false
+    }
+
+    /// Queues the next records of the pass. They are checked against the tracked versions, so no range is attested.
+    private mutating func enqueueChanges(integrity: inout Integrity, store: some ReplicaStore) {
+        for _ in 0..<Self.maximumKeysPerStep {
+            guard queue.unsentBytes < Self.maximumBytesPerStep, let (key, change) = tracker?.next else { return }
+            if let change {
+                guard change.isTombstone || stallCount >= Self.maximumStalls || store.prefetch(key, value: true) else {
+                    for later in tracker?.upcomingKeys(Self.readAheadKeys) ?? [] {
+                        _ = store.prefetch(later, value: true)
+                    }
+                    return stallCount += 1
+                }
+                let lookup: LookupResult<Record> = Self.record(key, change, store: store)
+                guard let record = check(lookup, of: key, is: change.version, integrity: &integrity, store: store)
+                else { return }
+                queue.append(KeyRecord(key: key, record: record))
+            }
+            tracker?.advance()
+        }
+    }
+
+    private static func record(_ key: Key, _ change: ChangeTracker.Change, store: some ReplicaStore)
+        -> LookupResult<Record>
+    {
+        change.isTombstone ? .found(Record(key: key, version: change.version, value: nil)) : store.record(of: key)
+    }
+
+    /// Returns the record if it has the expected version, and otherwise reports any corruption.
+    private mutating func check(
+        _ lookup: LookupResult<Record>, of key: Key, is version: Version, integrity: inout Integrity,
+        store: some ReplicaStore
+    ) -> Record? {
+        switch lookup {
+        case .found(let record) where record.version == version:
+            stallCount = 0
+            return record
+        case .found, .absent: integrity.markCorrupt(store: store)
+        case .corrupt: corruptKey = key
+        case .unreadable: break
+        }
+        return nil
     }
 
     private mutating func advance(keys: Int, integrity: inout Integrity, store: some ReplicaStore) {
@@ -142,7 +265,7 @@ struct BackupScan: Sendable {
         -> Bool
     {
         let pending = entries.filter {
-            isAheadOfScan($0.key) && $0.key.bytes.starts(with: prefix) && cut.includes($0.version)
+            isAheadOfScan($0.key) && $0.key.bytes.starts(with: prefix) && initialCut?.includes($0.version) != false
         }
         for (index, entry) in pending.enumerated() {
             guard queue.unsentBytes < Self.maximumBytesPerStep else { return false }
@@ -151,19 +274,11 @@ struct BackupScan: Sendable {
                 stallCount += 1
                 return false
             }
-            switch store.record(of: entry.key) {
-            case .found(let record) where record.version == entry.version:
-                enqueue(entry.key, record)
-                (position, stallCount) = (entry.key, 0)
-            case .found, .absent:
-                integrity.markCorrupt(store: store)
-                return false
-            case .corrupt:
-                corruptKey = entry.key
-                return false
-            case .unreadable:
-                return false
-            }
+            let lookup: LookupResult<Record> = store.record(of: entry.key)
+            guard let record = check(lookup, of: entry.key, is: entry.version, integrity: &integrity, store: store)
+            else { return false }
+            enqueue(entry.key, record)
+            position = entry.key
         }
         return true
     }
@@ -171,8 +286,11 @@ struct BackupScan: Sendable {
     private func isAheadOfScan(_ key: Key) -> Bool { position.map { $0 < key } ?? true }
 
     private mutating func enqueue(_ key: Key, _ record: Record) {
-        if record.isLive(at: cut.wallMilliseconds), !key.isProbe { queue.append(KeyRecord(key: key, record: record)) }
+        let isLive: Bool = initialCut.map { record.isLive(at: $0.wallMilliseconds) } ?? !record.isTombstone
+        if isLive, !key.isProbe { queue.append(KeyRecord(key: key, record: record)) }
     }
 
-    private mutating func fail(_ state: BackupReply.State) { (failure, queue) = (state, BackupQueue()) }
+    mutating func fail(_ state: BackupReply.State) {
+        (failure, queue, tracker) = (state, BackupQueue(), tracker.map { ChangeTracker(pass: $0.pass) })
+    }
 }

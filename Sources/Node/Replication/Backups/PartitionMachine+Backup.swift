@@ -5,10 +5,28 @@ extension PartitionMachine {
     /// The number of point-in-time scans that hold records for their clients, or may still queue some.
     public var activeBackups: Int { replica.backups.activeCount }
 
+    /// Whether a write may have to read the value that it replaces. `mutating` avoids a copy of the machine.
+    package var backupNeedsOldValues: Bool { mutating get { replica.backups.needsOldValues } }
+
+    /// The active scans that track changes.
+    package var backupUsages: [BackupUsage] { replica.backups.usages }
+
+    package mutating func controlBackup(_ id: BackupID, _ control: BackupControl) {
+        replica.backups.control(id, control)
+    }
+
+    /// Begins a pass that ends with the partition's current state, including the writes in flight. Returns `false` if
+    /// the backup has no finished copy here.
+    package mutating func cutBackup(_ id: BackupID) -> Bool {
+        guard let leadership else { return false }
+        return replica.backups.beginPass(
+            id, cut: Version(ballot: leadership.ballot, sequence: leadership.proposals.nextSequence))
+    }
+
     /// The most bytes that a scan queues for its client before it fails with `.overflowed`.
     package static let maximumBackupQueueBytes = 64 << 20
 
-    /// The priorities of the active scans, which decide which scan is dropped when a node has too many.
+    /// The priorities of the other active scans, which decide which scan is dropped when a node has too many.
     package var backupRanks: [BackupRank] { replica.backups.activeRanks }
 
     package mutating func dropBackup(_ rank: BackupRank) { replica.backups.drop(rank) }
@@ -39,9 +57,11 @@ extension PartitionMachine {
         guard isSynced, !isQuarantined else { return (BackupReply(.waiting), nil) }
         if request.cursor == nil, !replica.backups.contains(request) {
             // The scan would omit a key as expired, although the key never was absent.
-            let mayRenew: Bool = leadership.waiters.mayRenewExpiredKey(at: wallTime) { key in
-                (leadership.transactions.withheldWrites[key] ?? store.record(of: key).value)?.expiresAt ?? 0
-            }
+            let mayRenew: Bool =
+                request.pass == nil
+                && leadership.waiters.mayRenewExpiredKey(at: wallTime) { key in
+                    (leadership.transactions.withheldWrites[key] ?? store.record(of: key).value)?.expiresAt ?? 0
+                }
             guard !mayRenew else { return (BackupReply(.waiting), nil) }
             let start =
                 request.prefix.isEmpty ? nil : replica.integrity.start(ofRangeWith: Key(unchecked: request.prefix))
@@ -56,10 +76,11 @@ extension PartitionMachine {
         }
         let uncommitted = leadership.transactions.open.first { !$0.isChosen }
         let oldestUncommitted = uncommitted.map { Version(ballot: leadership.ballot, sequence: $0.writes.lowerBound) }
+        // Steps are short for the sake of other clients.
+        let keysToScan: Int = (replica.hasNoClientLoad ? 16 : 4) * replica.settings.rangeKeys
         return replica.backups.step(
-            request, keysToScan: 4 * replica.settings.rangeKeys, oldestUncommitted: oldestUncommitted, now: now,
-            integrity: &replica.integrity,
-            store: store)
+            request, keysToScan: keysToScan, oldestUncommitted: oldestUncommitted, now: now,
+            integrity: &replica.integrity, store: store)
     }
 
     /// Sets a version floor for a restore: raises the ballot counter, and with it all future versions, to at least

@@ -90,7 +90,9 @@ extension PartitionMachine {
     {
         let isScheduled = leadership?.scheduleStepDown(
             reason, deadline: turn.now + replica.settings.proposalDrainTimeout)
-        if isScheduled == true { stepDownIfDrained(in: &turn) }
+        guard isScheduled == true else { return }
+        leadership?.releaseCommits(of: &replica, in: &turn)
+        stepDownIfDrained(in: &turn)
     }
 
     mutating func stepDownIfDrained(in turn: inout Turn<some ReplicaStore>) {

@@ -138,6 +138,14 @@ struct Integrity: Sendable {
         return cachedPage.after.map { $0 < key } ?? true && cachedPage.page.next.map { key <= $0 } ?? true
     }
 
+    /// The most recently verified page, if it has the keys that directly follow `after`.
+    func recentPage(after: Key?) -> WalkPage? {
+        guard let cachedPage, cachedPage.after.map({ start in after.map { start <= $0 } ?? false }) ?? true,
+            cachedPage.page.next.map({ end in after.map { $0 < end } ?? true }) ?? true
+        else { return nil }
+        return cachedPage.page
+    }
+
     mutating func dropCache() { cachedPage = nil }
 
     // MARK: - Integrity checks

@@ -33,6 +33,8 @@ struct RecentChanges: Sendable {
     /// The changes since the mark, or since the list last overflowed; at most twice `capacity`.
     private(set) var changesSinceMark: [Change] = []
     private var keyBytesSinceMark = 0
+    /// The number of changes so far. A wipe counts as one that is not in the list.
+    var changeCount: UInt64 = 0
     /// The last `minimumRememberedCount` changes that were dropped from the list.
     private var droppedChanges: [RecentVersions.Entry]
     /// The marked moment; `nil` if there is none, or if more changes have followed it than the list can hold.
@@ -68,6 +70,7 @@ struct RecentChanges: Sendable {
         if changesSinceMark.count == capacity { changesSinceMark.reserveCapacity(2 * capacity + 1) }
         changesSinceMark.append(Change(key: key, before: before, after: after))
         keyBytesSinceMark += key.bytes.count
+        changeCount &+= 1
         guard changesSinceMark.count > 2 * capacity || keyBytesSinceMark > 2 * capacity * Self.averageKeyBytes else {
             return
         }
@@ -108,6 +111,17 @@ struct RecentChanges: Sendable {
         changesSinceMark = []
         keyBytesSinceMark = 0
         mark = Mark(ballot: ballot, digest: digest)
+    }
+
+    /// The changes since `changeCount` was `count`, oldest first; `nil` if some are no longer in the list.
+    func changes(since count: UInt64) -> [Change]? {
+        guard count != changeCount else { return [] }
+        guard count < changeCount, changeCount - count <= changesBeforeMark.count + changesSinceMark.count else {
+            return nil
+        }
+        let wanted = Int(changeCount - count)
+        return Array(changesBeforeMark.suffix(max(0, wanted - changesSinceMark.count)))
+            + changesSinceMark.suffix(wanted)
     }
 
     /// The newest remembered version of the key; `nil` when there is none. O(capacity).

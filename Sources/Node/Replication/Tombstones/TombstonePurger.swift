@@ -60,6 +60,8 @@ struct TombstonePurger: Sendable {
         guard queue.hasDueCandidates(minimumBatchSize, now: turn.now), turn.store.isStateDurable,
             turn.store.hasTimeForScans
         else { return }
+        // Partitions tick in a fixed order, so on a slow backend the last ones might never find time.
+        guard turn.store.hasTimeForPurgeBatch || turn.now >= queriedAt + 2 * interval else { return }
         queriedAt = turn.now
         let (transactionKeys, ownBit) = (transactions.referencedKeys, replica.ownBit)
         var purgeable: [(Key, Version)] = []

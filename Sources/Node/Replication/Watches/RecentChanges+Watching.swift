@@ -8,7 +8,9 @@ extension RecentChanges {
     /// Clears the list of recent changes when the partition's records are wiped. No changes can be reported until
     /// `beginBallot` is called, because until then records may be chosen and purged without this node.
     mutating func wipe() {
+        let count: UInt64 = changeCount
         self = RecentChanges(capacity: capacity)
+        changeCount = count &+ 1
     }
 
     /// Starts tracking changes under a new ballot. Must be called when a higher ballot is promised.

@@ -141,12 +141,19 @@ extension Leadership {
         recordNewestReportedVersion(key, newestRecord.version, recent: &replica.recentChanges, store: turn.store)
         // This node may have a newer record that was not among the responses and is not chosen. That record must not be
         // returned.
-        let isSuperseded = turn.store.version(of: key).value.map { $0 > newestRecord.version } ?? false
+        let storedVersion: Version? = turn.store.version(of: key).value
+        let isSuperseded = storedVersion.map { $0 > newestRecord.version } ?? false
         let isChosen: Bool = replica.electorate.isWriteQuorum(holders) && !isSuperseded
         if !isChosen || holders & ownBit == 0,
             replica.mustPostponeWrites(bytes: newestRecord.value?.count ?? 0, store: turn.store)
         {
             lacksDiskSpaceForSync = true
+            return postponeQuery(key, of: &replica, now: turn.now)
+        }
+        if storedVersion ?? .zero < newestRecord.version,
+            replica.mustPostponeMove(bytes: newestRecord.value?.count ?? 0, store: turn.store)
+        {
+            lacksSpaceForMove = true
             return postponeQuery(key, of: &replica, now: turn.now)
         }
         if isChosen {

@@ -50,11 +50,22 @@ extension Leadership {
         guard let acks = proposals.acknowledge(sequence, by: Electorate.bit(at: index)) else { return }
         peers[index].resendWindow.recordResponse()
         if !proposals.isChosen(sequence), replica.electorate.isWriteQuorum(acks) {
-            handleChosen(sequence, of: &replica, in: &turn)
+            commitUnlessHeld(sequence, of: &replica, in: &turn)
         }
         if acks == replica.electorate.allNodes {
             trimProposals(of: replica, now: turn.now)
         }
+    }
+
+    /// Marks a proposal that has a write quorum as chosen, unless a hold delays that (rule 16).
+    @inline(__always)
+    mutating func commitUnlessHeld(
+        _ sequence: UInt64, of replica: inout ReplicaState, in turn: inout Turn<some ReplicaStore>
+    ) {
+        // After the last hold has ended, a proposal stays held until `releaseCommits`.
+        let mayBeHeld: Bool = !holds.intact.isEmpty || !holds.heldSequences.isEmpty
+        if mayBeHeld, holdCommit(sequence, now: turn.now) { return }
+        handleChosen(sequence, of: &replica, in: &turn)
     }
 
     private mutating func handleChosen(
@@ -178,7 +189,7 @@ extension Leadership {
     ) {
         proposals.acknowledge(sequence, by: proposals.acks(of: newer))
         if !proposals.isChosen(sequence), replica.electorate.isWriteQuorum(proposals.acks(of: sequence)) {
-            handleChosen(sequence, of: &replica, in: &turn)
+            commitUnlessHeld(sequence, of: &replica, in: &turn)
         }
     }
 }

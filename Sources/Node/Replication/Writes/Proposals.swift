@@ -23,6 +23,8 @@ struct Proposals: Sendable {
         /// to one transaction.
         var groupSize: UInt16 = 1
         var isChosen = false
+        /// Whether the proposal has a write quorum, but a hold delays its commit.
+        var isHeld: Bool = false
         /// Whether the write only renews the key's expiry time, and is therefore left out of the change log.
         var isRenewal: Bool = false
         var sentAt: UInt64
@@ -122,6 +124,8 @@ struct Proposals: Sendable {
         return acks
     }
 
+    mutating func setHeld(_ sequence: UInt64, _ isHeld: Bool) { entries[position(sequence)].isHeld = isHeld }
+
     /// Marks a proposal as chosen. Must be called only once for each proposal.
     mutating func markChosen(_ sequence: UInt64) {
         entries[position(sequence)].isChosen = true
@@ -189,7 +193,7 @@ struct Proposals: Sendable {
         for sequence in max(firstSequence, firstUnchosen - 1)..<nextSequence {
             let proposal = self[sequence]
             check.require(
-                proposal.isChosen == electorate.isWriteQuorum(proposal.acks),
+                (proposal.isChosen || proposal.isHeld) == electorate.isWriteQuorum(proposal.acks),
                 else: "proposal \(sequence) \(proposal.isChosen ? "is chosen without" : "is unchosen despite") a quorum"
             )
             check.require(

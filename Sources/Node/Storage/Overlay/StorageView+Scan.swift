@@ -29,15 +29,14 @@ extension StorageView {
     }
 
     /// See `NodeStorage.listingStep`.
-    func listingStep(_ request: ScanRequest, readAhead: Int?) throws(StorageError) -> ScanStep? {
+    func listingStep(_ request: ScanRequest, readAhead: Int?) throws(StorageError) -> ListingStep? {
         var request: ScanRequest = request
         if let after = request.after {
             request.after = tombstoneRuns.skip(in: Int(request.partition.rawValue), after: after)
         }
         let step: ScanStep? =
             if let readAhead { try scanStepIfReady(request, readAhead: readAhead) } else { try scanStep(request) }
-        if let step { tombstoneRuns.record(step, of: request) }
-        return step
+        return step.map { ListingStep(request: request, entries: $0.entries, resumeAfter: $0.resumeAfter) }
     }
 
     private func isWiped(_ partition: PartitionID) -> Bool {

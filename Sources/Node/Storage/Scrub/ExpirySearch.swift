@@ -69,7 +69,7 @@ final class ExpirySearch: StorageWorker, @unchecked Sendable {
         if lastScannedKey == nil {
             // Clear the partition's schedule before its first page. A `scheduleSearch` call during the scan then causes
             // another search in a later round, whether or not this scan sees the new values.
-            let now: UInt64 = clock.wallMilliseconds()
+            let now: UInt64 = clock.cluster.milliseconds()
             let mayHaveExpiredValues: Bool = monitor.withState { state in
                 guard state.earliestExpiries[partition] <= now else { return false }
                 state.earliestExpiries[partition] = .max
@@ -105,7 +105,7 @@ final class ExpirySearch: StorageWorker, @unchecked Sendable {
     }
 
     private func reportExpiredKeys(in page: ScanPage) {
-        let now = clock.wallMilliseconds()
+        let now = clock.cluster.milliseconds()
         var expiredKeys: [Key] = []
         for entry in page.entries {
             guard let record = entry.record, !record.isTombstone, record.expiresAt != 0 else { continue }

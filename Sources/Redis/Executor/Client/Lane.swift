@@ -254,6 +254,9 @@ final class Lane {
         if isForWrites {
             queue.recordWriteBatch(
                 submissionCount: respondedCount, responseCount: responses.count, now: messageSender.host.now)
+        } else if respondedCount == submissions.count, !wasSlow {
+            // The leader can run and verify the next reads while the listener writes these replies to their sockets.
+            advance(now: messageSender.host.now)
         }
         for (submission, result) in zip(submissions, results) {
             let isPlaceholderResponse = submission.isSuspectedOfLeaderFailure && result.first == .reply([])

@@ -30,7 +30,8 @@ int kv_watchdog_create(kv_watchdog *watchdog, char *const *command, int64_t grac
 
 /// Starts the command, unless the deadline has passed. `owner` may have up to 1099 bytes.
 /// With an empty `token`, the environment stays as it is.
-void kv_watchdog_start(kv_watchdog watchdog, int64_t deadline, const char *token, const char *owner);
+void kv_watchdog_start(kv_watchdog watchdog, int64_t deadline, const char *token, const char *fixed_width_token,
+                       const char *owner);
 
 /// Sets the time at which the command receives SIGTERM. Has no effect after that signal.
 void kv_watchdog_set_deadline(kv_watchdog watchdog, int64_t deadline);

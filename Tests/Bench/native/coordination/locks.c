@@ -1,5 +1,5 @@
 // Contenders that release a lock as soon as they have it, and queue again. kvstore gets the protocol of
-// docs/reference/clients.md, and etcd its Lock service. The TTLs outlast the run, so neither side renews.
+// docs/writing-a-client.md, and etcd its Lock service. The TTLs outlast the run, so neither side renews.
 #include "loads.h"
 
 // Field numbers from etcd's rpc.proto and v3lock.proto.

@@ -11,7 +11,7 @@ struct Check {
 
     static var all: [Check] {
         SeedChecks.all + SlowLinkChecks.all + LeftBehindChecks.all + GrowthChecks.all + MoveSpaceChecks.all
-            + ExtremeMessageChecks.all
+            + CorruptListingChecks.all + ExpiredListingChecks.all + ExtremeMessageChecks.all + ClockChecks.all
     }
 }
 

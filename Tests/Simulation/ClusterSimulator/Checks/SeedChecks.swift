@@ -30,6 +30,8 @@ enum SeedChecks {
             Check("backup-during-renewal") { try run(100_201, .watches) },
             // A leader with free space blamed its own disk for the writes that full followers could not store.
             Check("full-followers") { for seed: UInt64 in [100_479, 100_864] { try run(seed, .partial) } },
+            // A listing began on a node without a map, and then mixed the pages of several attempts.
+            Check("listing-while-joining") { for seed: UInt64 in [24, 196] { try run(seed, .moments) } },
             Check("rolling-restart", aRollingRestartDisconnectsNoSubscriber),
             Check("determinism", aSeedRepeatsInAnotherProcess),
         ]
@@ -51,7 +53,7 @@ enum SeedChecks {
             }
         }
         // Few seeds cancel work on the worker thread.
-        for seed: UInt64 in [29, 53] { counts.merge(try run(seed, .redisEvents).counts, uniquingKeysWith: +) }
+        for seed: UInt64 in [29, 30, 53] { counts.merge(try run(seed, .redisEvents).counts, uniquingKeysWith: +) }
         let names = Activity.allCases.map(\.rawValue) + ClusterFault.allCases.map(\.rawValue)
         let missing = names.filter { counts[$0, default: 0] == 0 }
         try expect(missing.isEmpty, "no seed exercises \(missing)")

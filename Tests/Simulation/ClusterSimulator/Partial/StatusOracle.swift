@@ -65,7 +65,7 @@ final class StatusOracle {
         if !culprits.contains(where: health.reasons.joined().contains) { fail("the fault is at \(culprits)") }
         // A partition that fails at a node reported as down or isolated may still be served by the other nodes.
         let excused = state.nodes.filter {
-            [.down, .failed].contains($0.state) || $0.reasonCodes?.contains(ReasonCode(.isolated)) == true
+            [.down, .failed].contains($0.state) || $0.reasonCodes?.contains(.isolated) == true
         }.map(\.name)
         for row in state.partitions where row.reads == true && row.writes == true {
             if keepComing(traffic.failures.filter { $0.partition == row.partition && !excused.contains($0.node) }) {

@@ -33,7 +33,7 @@ final class RedisClients {
     }
 
     var listeners: [RedisListener] { cluster.hosts.compactMap(\.listener) }
-    /// Listings are not verified (see docs/reference/storage.md), so KEYS and the reclaimer may then miss records.
+    /// Without a worker thread, scans cannot wait for their checks, so KEYS and the reclaimer may then miss records.
     var isAnyDriveCorrupted: Bool { cluster.hosts.contains(where: \.drive.wasCorrupted) }
 
     var hasOnlyPlannedFaults: Bool { cluster.scenario.profile == .redisHandOvers }

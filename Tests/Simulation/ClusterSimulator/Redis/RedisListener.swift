@@ -3,6 +3,7 @@ import KVProtocols
 import KVRedisCommands
 
 @testable import KVNode
+@testable import KVStorage
 @testable import KVRedisExecutor
 @testable import KVSimulator
 
@@ -30,7 +31,7 @@ final class RedisListener: ClientHost, @unchecked Sendable {
     }
 
     var now: UInt64 { process.deadline(after: 0) }
-    var wallMilliseconds: UInt64 { time.wallMilliseconds }
+    var wallMilliseconds: UInt64 { process.exchange.clock.cluster.milliseconds() }
 
     func trace(_ text: String) { time.trace("\(process.name): \(text)") }
 

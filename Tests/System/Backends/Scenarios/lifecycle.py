@@ -15,7 +15,8 @@ OWN_FILES = {"lmdb": ["data.mdb", "lock.mdb"], "rocksdb": ["rocksdb"]}
 
 def add_foreign_files(case):
     data = case.data(NODE)
-    case.assertIn("data directory", case.kv("snapshot", "save", data / "monday.kvs"))
+    case.kv("snapshot", "save", "--force", case.folder / "monday.kvs")
+    (data / "monday.kvs").write_bytes((case.folder / "monday.kvs").read_bytes())
     # RocksDB takes the last two names for its own.
     names = ["notes.txt", "20270102.log", "LOG.old.1"]
     directories = [data, *(path for path in [data / "rocksdb"] if path.exists())]

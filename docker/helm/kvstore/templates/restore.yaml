@@ -7,6 +7,8 @@
   {{- $args = concat $args (list "--replace" "--yes") }}
 {{- else if $.Values.restore.overwrite }}
   {{- $args = append $args "--overwrite" }}
+{{- else if $.Values.restore.keep }}
+  {{- $args = append $args "--keep" }}
 {{- end }}
 apiVersion: batch/v1
 kind: Job
