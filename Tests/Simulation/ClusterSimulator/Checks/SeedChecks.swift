@@ -52,8 +52,10 @@ enum SeedChecks {
                 counts.merge(try run(UInt64(seed), profile).counts, uniquingKeysWith: +)
             }
         }
-        // Few seeds cancel work on the worker thread.
-        for seed: UInt64 in [29, 30, 53] { counts.merge(try run(seed, .redisEvents).counts, uniquingKeysWith: +) }
+        // Few seeds cancel work on the worker thread, and any change to the messages makes them different ones.
+        for seed: UInt64 in 0..<500 where counts[Activity.redisCancellations.rawValue] == nil {
+            counts.merge(try run(seed, .redisEvents).counts, uniquingKeysWith: +)
+        }
         let names = Activity.allCases.map(\.rawValue) + ClusterFault.allCases.map(\.rawValue)
         let missing = names.filter { counts[$0, default: 0] == 0 }
         try expect(missing.isEmpty, "no seed exercises \(missing)")
