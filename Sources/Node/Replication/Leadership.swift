@@ -171,7 +171,7 @@ struct Leadership: Sendable {
         tickRepair(of: &replica, in: &turn)
         tickTombstones(of: &replica, in: &turn)
         transferLeadershipIfUnfit(of: &replica, now: turn.now)
-        dropLogIfUnwatched(now: turn.now)
+        tickChangeLog(now: turn.now)
     }
 
     /// Continues the work that waited for prefetched reads. The next tick would do the same, only later.

@@ -151,14 +151,14 @@ import Testing
         try await eventually("it may begin") { first.resets == 1 }
         watching.cancel()
         let cursor = try #require(first.heard.withLock { $0.cursor })
-        // More changes of one partition than any member remembers.
-        let key = try Key("key")
+        // More changes of one partition than any member remembers, and more bytes than the leader keeps of a burst.
+        let (key, padding) = (try Key("key"), [UInt8](repeating: 0, count: 2_000))
         let number = 3 * MachineSettings().recentChanges + 10
         await withTaskGroup { tasks in
             for index in 0..<number {
                 tasks.addTask {
                     _ = await members[0].node.execute(
-                        .put(key, value: Array("\(index)".utf8), expiresAt: 0, .none), timeoutMilliseconds: 120_000)
+                        .put(key, value: padding + "\(index)".utf8, expiresAt: 0, .none), timeoutMilliseconds: 120_000)
                 }
             }
         }

@@ -7,6 +7,7 @@ import Testing
 /// Tests that writes to other keys do not make a watcher lose changes, and that real losses are still reported.
 @Suite struct WatchedPrefixTests {
     private static let prefix = Array("config/".utf8)
+    private static let aboveBurstLimit = ChangeLog.burstFactor * ChangeLog.maximumBytes + 1
 
     private let script = Script()
 
@@ -35,7 +36,7 @@ import Testing
         _ = try keys(of: Array("blob".utf8), after: nil)
         for key in ["config/a", "config/b"] {
             try put(key)
-            try put("blob", bytes: 2 * ChangeLog.maximumBytes)
+            try put("blob", bytes: Self.aboveBurstLimit)
         }
         try put("config/c")
         let (found, end) = try #require(try keys(after: start))
@@ -47,7 +48,7 @@ import Testing
     @Test func anUnwatchedPrefixLosesChangesThatTheLogDropped() throws {
         let start = try #require(try keys(of: [], after: nil)).upTo
         try put("config/a")
-        try put("blob", bytes: 2 * ChangeLog.maximumBytes)
+        try put("blob", bytes: Self.aboveBurstLimit)
         try put("other")
         #expect(try keys(after: start) == nil)
     }
@@ -72,6 +73,7 @@ import Testing
             let version = Version(ballot: .zero, sequence: sequence)
             all.append(ChosenChange(key: key, record: Record(key: key, version: version, value: value)))
             log.appendChosen(all.last)
+            log.age(now: sequence * 20)
             let position = Version(ballot: .zero, sequence: sequence - random.below(min(sequence, 300)))
             guard position < log.startVersion, random.chance(0.2) else { continue }
             let prefix: [UInt8] = random.pick([[1], [1, 1], [2, 2]])

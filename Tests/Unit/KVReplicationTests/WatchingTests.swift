@@ -60,17 +60,34 @@ import Testing
 
     @Test(arguments: [1, 4_000]) func theLogIsBoundedAndTracksItsFloor(bytes: Int) {
         var log = ChangeLog(ballot: Self.ballot, nextSequence: 1, lastProposedSequence: 0, now: 0)
-        for sequence in 1...5_000 as ClosedRange<UInt64> { log.appendChosen(Self.change(sequence, bytes: bytes)) }
+        for sequence in 1...10_000 as ClosedRange<UInt64> { log.appendChosen(Self.change(sequence, bytes: bytes)) }
+        let burst = log.changes(after: log.startVersion, limit: .max).changes.count / ChangeLog.burstFactor
+        #expect(burst <= ChangeLog.maximumEntries && burst * bytes <= ChangeLog.maximumBytes)
+        for now in [0, ChangeLog.gracePeriod] { log.age(now: now) }
         let kept = log.changes(after: log.startVersion, limit: .max).changes
         #expect(kept.count <= ChangeLog.maximumEntries && kept.count * bytes <= ChangeLog.maximumBytes)
         #expect(kept.count >= min(ChangeLog.maximumEntries, ChangeLog.maximumBytes / (bytes + 8)) / 2)
         #expect(kept.first?.record.version.sequence == log.startVersion.sequence + 1)
-        #expect(kept.last?.record.version.sequence == 5_000)
+        #expect(kept.last?.record.version.sequence == 10_000)
+    }
+
+    /// Every round writes more than the limits, as an import does.
+    @Test(arguments: [1, 4_000]) func aWatcherThatAsksWithinTheGracePeriodMissesNothingOfABurst(bytes: Int) {
+        var log = ChangeLog(ballot: Self.ballot, nextSequence: 1, lastProposedSequence: 0, now: 0)
+        let count = UInt64(2 * min(ChangeLog.maximumEntries, ChangeLog.maximumBytes / bytes))
+        for round in 0..<10 as Range<UInt64> {
+            let sequences = round * count + 1...(round + 1) * count
+            for sequence in sequences { log.appendChosen(Self.change(sequence, bytes: bytes)) }
+            for time in 0..<ChangeLog.gracePeriod { log.age(now: round * 333 + time) }
+            let changes = log.changes(after: Self.version(round * count), limit: .max).changes
+            #expect(changes.map(\.record.version.sequence) == Array(sequences))
+        }
     }
 
     @Test func anOversizedValueIsKeptWhileItIsTheNewest() {
         var log = ChangeLog(ballot: Self.ballot, nextSequence: 1, lastProposedSequence: 0, now: 0)
         log.appendChosen(Self.change(1, bytes: 2 * ChangeLog.maximumBytes))
+        for now in [0, ChangeLog.gracePeriod] { log.age(now: now) }
         #expect(log.changes(after: .zero, limit: 9).changes.count == 1)
         log.appendChosen(Self.change(2))
         #expect(log.startVersion == Self.version(1))

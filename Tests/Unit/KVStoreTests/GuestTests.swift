@@ -89,7 +89,8 @@ import Testing
             let (store, value) = (cluster.nodes[0].store, [UInt8](repeating: 1, count: 25_000))
             var (paused, reading) = (store.watch().makeAsyncIterator(), store.watch().makeAsyncIterator())
             #expect(try await [paused.next(), reading.next()] == [.reset, .reset])
-            for number in 0..<250 {
+            // The last 2 MiB may still be in the leader's log.
+            for number in 0..<350 {
                 try await store.put("key\(number)", value)
                 _ = try await reading.next()
             }

@@ -10,6 +10,11 @@ struct ChangeLog: Sendable {
     static let maximumEntries = 1_024
     /// The limit for the total size of keys and values. The newest entry is kept regardless of its size.
     static let maximumBytes = 256 << 10
+    /// The least time in milliseconds for which a new change may exceed those limits. Bulk writes can commit more than
+    /// the limits at a time, before even the fastest watcher can ask for it.
+    static let gracePeriod: UInt64 = 250
+    /// The multiple of the limits that applies to changes within their grace period.
+    static let burstFactor = 8
     /// The time in milliseconds without a watch request after which the watchers are assumed to be gone.
     static let idleTimeout: UInt64 = 30_000
 
@@ -19,6 +24,10 @@ struct ChangeLog: Sendable {
     /// The changes in ascending order of versions.
     private var entries: [ChosenChange] = []
     private var bytes = 0
+    /// The changes up to this version are past their grace period.
+    private var agedVersion: Version
+    /// The next value of `agedVersion`, and the time from which it applies.
+    private var aging: (version: Version, dueAt: UInt64)
     /// The sequence number of the next proposal to report. All earlier proposals are chosen.
     private(set) var nextSequence: UInt64
     /// The last proposal made before the log was created. Nothing is reported until all proposals up to it are chosen,
@@ -42,6 +51,8 @@ struct ChangeLog: Sendable {
     ///   - lastProposedSequence: the leader's last proposal.
     init(ballot: Ballot, nextSequence: UInt64, lastProposedSequence: UInt64, now: UInt64) {
         startVersion = Version(ballot: ballot, sequence: lastProposedSequence)
+        agedVersion = startVersion
+        aging = (startVersion, now)
         self.nextSequence = nextSequence
         lastSequenceBeforeCreation = lastProposedSequence
         lastRequestAt = now
@@ -83,10 +94,19 @@ struct ChangeLog: Sendable {
         trim()
     }
 
+    /// Ends the grace period of the changes that are old enough, and drops those that exceed the limits.
+    mutating func age(now: UInt64) {
+        guard now >= aging.dueAt else { return }
+        agedVersion = max(agedVersion, aging.version)
+        aging = (entries.last?.record.version ?? startVersion, now + Self.gracePeriod)
+        trim()
+    }
+
     /// Prepends older changes, which must be in ascending order. If they fit, the log then starts at `version`.
     mutating func prepend(_ older: [ChosenChange], downTo version: Version) {
         entries.insert(contentsOf: older, at: 0)
         bytes += older.reduce(0) { $0 + $1.bytes }
+        agedVersion = max(agedVersion, startVersion)
         startVersion = version
         trim()
     }
@@ -122,19 +142,22 @@ struct ChangeLog: Sendable {
     /// Drops the oldest entries if the log exceeds its limits. A quarter is dropped at a time, because removing one
     /// entry from the front of the array costs as much as removing many.
     private mutating func trim() {
-        guard entries.count > 1, entries.count > ChangeLog.maximumEntries || bytes > ChangeLog.maximumBytes else {
-            return
-        }
+        guard exceedsLimits(from: 0, quarters: 4) else { return }
         var dropped = 0
-        while dropped < entries.count - 1,
-            entries.count - dropped > ChangeLog.maximumEntries * 3 / 4 || bytes > ChangeLog.maximumBytes * 3 / 4
-        {
+        while exceedsLimits(from: dropped, quarters: 3) {
             bytes -= entries[dropped].bytes
             prefixes.retainIfWatched(entries[dropped])
             dropped += 1
         }
         startVersion = max(startVersion, entries[dropped - 1].record.version)
         entries.removeFirst(dropped)
+    }
+
+    /// Whether the entries from `index` on, whose size is `bytes`, exceed this share of the limits for the first one.
+    private func exceedsLimits(from index: Int, quarters: Int) -> Bool {
+        guard index < entries.count - 1 else { return false }
+        let quarters = entries[index].record.version <= agedVersion ? quarters : quarters * Self.burstFactor
+        return entries.count - index > Self.maximumEntries / 4 * quarters || bytes > Self.maximumBytes / 4 * quarters
     }
 
     /// The changes after `version`, oldest first. `areAll` is `true` if no further changes follow. Returns at most

@@ -237,7 +237,9 @@ extension Leadership {
         return start > first
     }
 
-    mutating func dropLogIfUnwatched(now: UInt64) {
+    /// Drops the log's old changes beyond its limits, and the whole log if it has no watchers.
+    mutating func tickChangeLog(now: UInt64) {
+        changeLog?.age(now: now)
         let timeout = changeLog?.isProvisional == true ? LogTransfer.timeout : ChangeLog.idleTimeout
         if let requestedAt = changeLog?.lastRequestAt, now >= requestedAt + timeout { changeLog = nil }
     }
