@@ -23,7 +23,8 @@ class Failure:
 class _State:
     """After `node` (-1: none yet), which is deleted if `absent`. `done` marks required operations, `first` is the first
     in order of ending that isn't; `seen` counts observers of the node, `gaps` observations of absence; `deletes` and
-    `spent` are sets of acknowledged and unknown deletes, as bits."""
+    `spent` are sets of acknowledged and unknown deletes, as bits. `unread` means that the key was absent before the
+    latest versions, none of whose values was read."""
 
     node: int
     absent: bool
@@ -33,14 +34,23 @@ class _State:
     gaps: int
     deletes: int
     spent: int
+    unread: bool = False
 
     def copy(self):
         return _State(
-            self.node, self.absent, bytearray(self.done), self.first, self.seen, self.gaps, self.deletes, self.spent
+            self.node,
+            self.absent,
+            bytearray(self.done),
+            self.first,
+            self.seen,
+            self.gaps,
+            self.deletes,
+            self.spent,
+            self.unread,
         )
 
     def key(self):
-        return self.node, self.absent, self.gaps, self.deletes, self.spent
+        return self.node, self.absent, self.gaps, self.deletes, self.spent, self.unread
 
 
 def search(nodes, operations):
@@ -126,12 +136,15 @@ class _Search:
         if state.node + 1 == len(self.nodes):
             return []
         node = self.nodes[state.node + 1]
-        if (node.before == ABSENT and not state.absent) or (node.before == PRESENT and state.absent):
+        # An unknown write may have made an unread version first, of which this one is a restamp.
+        was_absent = state.absent or (state.unread and node.creator is not None and node.creator.outcome == "unknown")
+        if (node.before == ABSENT and not was_absent) or (node.before == PRESENT and state.absent):
             return []
         if node.creator is not None and node.creator.start > self.limit(state):
             return []
         following = state.copy()
         following.node, following.absent, following.seen = state.node + 1, False, 0
+        following.unread = node.value is None and (state.absent or state.unread)
         if node.creator is not None and node.creator.outcome == "ok":
             self.finish(following, node.creator)
         return [following]

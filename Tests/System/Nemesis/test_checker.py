@@ -83,6 +83,12 @@ class CheckerTests(unittest.TestCase):
             operation("increment", 3, 4, value=str(2 * BASE + 5), version="1.1.3", by=5),
         )
 
+    def test_unknown_creation_that_is_read_only_after_its_restamp(self):
+        for write, value in ((operation("increment", 4, None, "unknown", by=7), "7"), (unknown("create", 4, B), B)):
+            rest = write, operation("create", 5, 6, "condition_failed", C, "1.1.3"), get(7, 8, value, "2.2.1")
+            self.holds(put(0, 1, A, "1.1.1"), delete(2, 3), *rest)
+            self.fails("no order explains it", put(0, 1, A, "1.1.1"), *rest)
+
     def test_overlapping_deletes_and_puts(self):
         self.holds(
             put(0, 10, A, "1.1.1"), delete(0, 10), delete(0, 10), put(0, 10, B, "1.1.9"), absent(11, 12), delete(0, 13)
