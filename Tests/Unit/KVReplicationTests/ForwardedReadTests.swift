@@ -39,6 +39,16 @@ import Testing
         #expect(read(earlier) == nil)
     }
 
+    /// The key has no record, so only the ballots differ.
+    @Test func `a confirmation holds only under its ballot`() {
+        let earlier = confirmation()
+        script.handOver(to: 3)
+        script.handOver(to: 1)
+        script.run(milliseconds: 1_000)
+        #expect(read(confirmation()) == .absent)
+        #expect(earlier != nil && read(earlier) == nil)
+    }
+
     @Test mutating func `two of five replicas are not a quorum`() {
         script = Script(
             nodes: 5, members: [1, 2, 3, 4, 5], policy: try! ReplicationPolicy(replicas: 5, write: 3, read: 3))
