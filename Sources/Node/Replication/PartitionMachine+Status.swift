@@ -98,12 +98,17 @@ extension PartitionMachine {
     ///
     /// Cost: logarithmic in the size of the change log. If `version` is older than the change log, as after an
     /// election, the cost is O(`MachineSettings.recentChanges`) plus one lookup in the store for each change found.
-    /// - Parameter prefix: changes of keys without this prefix may be omitted.
+    /// - Parameters:
+    ///   - prefix: changes of keys without this prefix may be omitted, or have an empty value.
+    ///   - includesValues: if `false`, any value may be empty. If `true`, the result can end before `limit`, once its
+    ///     values reach `Changes.pageBytes`. Large values may be read from the store.
     public mutating func changes(
-        after version: Version?, prefix: [UInt8] = [], limit: Int, now: UInt64, store: some ReplicaStore
+        after version: Version?, prefix: [UInt8] = [], includesValues: Bool = true, limit: Int, now: UInt64,
+        store: some ReplicaStore
     ) -> Changes {
-        leadership?.changes(after: version, prefix: prefix, limit: limit, of: &replica, now: now, store: store)
-            ?? .notLeading
+        leadership?.changes(
+            after: version, prefix: prefix, includesValues: includesValues, limit: limit, of: &replica, now: now,
+            store: store) ?? .notLeading
     }
 }
 

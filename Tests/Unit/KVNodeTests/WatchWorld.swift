@@ -129,7 +129,7 @@ final class WatchWorld: WatchRoutes {
                 ) { [replies] reply in replies.all.locked { $0.append((poll, reply)) } })
         }
         for node in nodes.indices {
-            nodes[node].respondToPolls(now: now) { partition, version, _, limit in
+            nodes[node].respondToPolls(now: now) { partition, version, _, _, limit in
                 look(node, Int(partition.rawValue), version, limit: limit)
             }
         }

@@ -144,6 +144,28 @@ import Testing
         try await cluster.end(members)
     }
 
+    /// As in an import into one partition, far more is written at a time than a leader keeps in memory.
+    @Test func concurrentLargeWritesResetNoWatcher() async throws {
+        let cluster = try TestCluster(nodes: 3)
+        let members = try await cluster.startSettled()
+        let (live, watching) = listen(members[1].node)
+        try await eventually("it may begin") { live.resets == 1 }
+        let cursor = try #require(live.heard.withLock { $0.cursor })
+        let values = Dictionary(
+            uniqueKeysWithValues: (0..<16).map { ("{one}\($0)", [String(repeating: "v", count: 500_000) + "\($0)"]) })
+        try await withThrowingTaskGroup { tasks in
+            for (key, value) in values { tasks.addTask { try await put(members[0].node, key, value[0]) } }
+            try await tasks.waitForAll()
+        }
+        let (late, watchingLate) = listen(members[2].node, after: cursor)
+        try await eventually("both have every value") { live.count == values.count && late.count == values.count }
+        #expect(live.resets == 1 && late.resets == 0)
+        let areIntact = live.values == values && late.values == values
+        #expect(areIntact)
+        for task in [watching, watchingLate] { task.cancel() }
+        try await cluster.end(members)
+    }
+
     @Test func aWatcherDisconnectedForTooLongGetsAReset() async throws {
         let cluster = try TestCluster(nodes: 3)
         let members = try await cluster.startSettled()

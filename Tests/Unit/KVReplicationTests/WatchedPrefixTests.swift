@@ -7,7 +7,6 @@ import Testing
 /// Tests that writes to other keys do not make a watcher lose changes, and that real losses are still reported.
 @Suite struct WatchedPrefixTests {
     private static let prefix = Array("config/".utf8)
-    private static let aboveBurstLimit = ChangeLog.burstFactor * ChangeLog.maximumBytes + 1
 
     private let script = Script()
 
@@ -31,12 +30,19 @@ import Testing
         try #require(script.ask(.put(Key(key), String(repeating: "v", count: bytes)))?.version != nil)
     }
 
+    private func overflowTheLog() throws {
+        for _ in 0...ChangeLog.burstFactor * ChangeLog.maximumBytes / LargeValues.threshold {
+            try put("unwatched", bytes: LargeValues.threshold)
+        }
+    }
+
     @Test func largeWritesToOtherKeysDoNotEvictChangesOfAWatchedPrefix() throws {
         let start = try #require(try keys(after: nil)).upTo
         _ = try keys(of: Array("blob".utf8), after: nil)
         for key in ["config/a", "config/b"] {
             try put(key)
-            try put("blob", bytes: Self.aboveBurstLimit)
+            try put("blob", bytes: WatchedPrefixes.maximumBytes)
+            try overflowTheLog()
         }
         try put("config/c")
         let (found, end) = try #require(try keys(after: start))
@@ -48,7 +54,7 @@ import Testing
     @Test func anUnwatchedPrefixLosesChangesThatTheLogDropped() throws {
         let start = try #require(try keys(of: [], after: nil)).upTo
         try put("config/a")
-        try put("blob", bytes: Self.aboveBurstLimit)
+        try overflowTheLog()
         try put("other")
         #expect(try keys(after: start) == nil)
     }
@@ -69,7 +75,7 @@ import Testing
         var (all, responses, losses) = ([ChosenChange](), 0, 0)
         for sequence in 1...3_000 as ClosedRange<UInt64> {
             let key = Key(unchecked: [random.pick([1, 2, 3, 3, 3]), random.pick([1, 2])])
-            let value = [UInt8](repeating: 1, count: random.chance(0.02) ? random.pick([20_000, 300_000]) : 1)
+            let value = [UInt8](repeating: 1, count: random.chance(0.1) ? random.pick([20_000, 40_000]) : 1)
             let version = Version(ballot: .zero, sequence: sequence)
             all.append(ChosenChange(key: key, record: Record(key: key, version: version, value: value)))
             log.appendChosen(all.last)
@@ -80,8 +86,7 @@ import Testing
             let dropped = Array(all[Int(position.sequence)..<Int(log.startVersion.sequence)])
             log.recordWatchRequest(prefix, now: 0)
             if let found = log.droppedChanges(of: prefix, after: position) {
-                #expect(
-                    found.map(\.record.version) == dropped.filter { $0.key.hasPrefix(prefix) }.map(\.record.version))
+                #expect(found == dropped.filter { $0.key.hasPrefix(prefix) })
                 responses += 1
             } else {
                 log.prepend(dropped, downTo: position)

@@ -78,7 +78,7 @@ import Testing
         for round in 0..<10 as Range<UInt64> {
             let sequences = round * count + 1...(round + 1) * count
             for sequence in sequences { log.appendChosen(Self.change(sequence, bytes: bytes)) }
-            for time in 0..<ChangeLog.gracePeriod { log.age(now: round * 333 + time) }
+            for time in 0..<ChangeLog.gracePeriod { log.age(now: round * ChangeLog.gracePeriod * 4 / 3 + time) }
             let changes = log.changes(after: Self.version(round * count), limit: .max).changes
             #expect(changes.map(\.record.version.sequence) == Array(sequences))
         }
@@ -86,11 +86,15 @@ import Testing
 
     @Test func anOversizedValueIsKeptWhileItIsTheNewest() {
         var log = ChangeLog(ballot: Self.ballot, nextSequence: 1, lastProposedSequence: 0, now: 0)
-        log.appendChosen(Self.change(1, bytes: 2 * ChangeLog.maximumBytes))
+        let changes = [Self.change(1, bytes: 2 * ChangeLog.maximumBytes), Self.change(2)]
+        log.appendChosen(changes[0])
         for now in [0, ChangeLog.gracePeriod] { log.age(now: now) }
-        #expect(log.changes(after: .zero, limit: 9).changes.count == 1)
-        log.appendChosen(Self.change(2))
-        #expect(log.startVersion == Self.version(1))
+        #expect(log.changes(after: .zero, limit: 9).changes.map(log.withValue) == [changes[0]])
+        #expect(log.history(under: Self.ballot, maximumBytes: .max).changes == [changes[0]])
+        log.appendChosen(changes[1])
+        #expect(log.changes(after: .zero, limit: 9).changes.map(log.withValue) == [nil, changes[1]])
+        let history = log.history(under: Self.ballot, maximumBytes: .max)
+        #expect(history.changes == [changes[1]] && history.floor == Self.version(1))
     }
 
     @Test func recentChangesTrackTheVersionAfterWhichTheyAreComplete() {

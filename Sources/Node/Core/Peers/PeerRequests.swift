@@ -160,10 +160,11 @@ final class PeerRequests {
     var hasImminentWatchResponse: Bool { watchPolls.hasImminentResponse }
 
     func respondToWatchPolls() {
-        watchPolls.respondToPolls(now: context.now) { [replicas, context] partition, version, prefix, limit in
+        watchPolls.respondToPolls(now: context.now) { [replicas, context] partition, version, prefix, values, limit in
             // A watch polls again, so it need not wait for the prefetches that this lookup starts.
             defer { _ = context.prefetcher.takeMisses() }
-            return replicas[partition]?.changes(after: version, prefix: prefix, limit: limit, now: context.now)
+            return replicas[partition]?.changes(
+                after: version, prefix: prefix, includesValues: values, limit: limit, now: context.now)
         }
     }
 

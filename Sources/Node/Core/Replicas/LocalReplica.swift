@@ -30,8 +30,9 @@ final class LocalReplica {
         swap(&turn.output, &output)
     }
 
-    func changes(after version: Version?, prefix: [UInt8], limit: Int, now: UInt64) -> Changes {
-        machine.changes(after: version, prefix: prefix, limit: limit, now: now, store: turn.store)
+    func changes(after version: Version?, prefix: [UInt8], includesValues: Bool, limit: Int, now: UInt64) -> Changes {
+        machine.changes(
+            after: version, prefix: prefix, includesValues: includesValues, limit: limit, now: now, store: turn.store)
     }
 
     /// Starts or continues a backup scan. `newScanBytes` is the memory limit for a new scan, or `nil` if none may

@@ -6,7 +6,7 @@ import KVPeers
 final class PendingWatchPoll {
     /// Once a response reaches these limits, it takes no changes from further partitions.
     private static let maximumChanges: Int = 1_000
-    private static let maximumBytes: Int = 1 << 20
+    private static let maximumBytes: Int = Changes.pageBytes
     /// How long to gather changes into one response. Without this delay, each change could cost a poll, because the
     /// polling node sends its next poll immediately. Watches without values get a shorter interval: clients use them to
     /// wait for a lock, and any delay slows a lock handover.
@@ -104,12 +104,12 @@ final class PendingWatchPoll {
             return examine(watchedIndex, lookup)
         }
         if partitionChanges.cached?.after != version {
-            partitionChanges.cached = (version, lookup(partitionChanges.partition, version, [], Self.maximumChanges))
+            let changes: Changes? = lookup(partitionChanges.partition, version, [], true, Self.maximumChanges)
+            partitionChanges.cached = (version, changes)
         }
         // The shared lookup covers all keys. If it did not return all changes, look up this prefix alone: the leader
         // may still have this prefix's changes even if it has dropped those of other keys.
-        guard case .reported(let changes, let upTo)? = partitionChanges.cached?.changes,
-            changes.count < Self.maximumChanges
+        guard case .reported(let changes, let upTo)? = partitionChanges.cached?.changes, !Self.mayFillResponse(changes)
         else {
             return examine(watchedIndex, lookup)
         }
@@ -121,7 +121,7 @@ final class PendingWatchPoll {
         let watched: WatchedPartition = partitions[watchedIndex]
         guard !isFull else { return }
         if !indicesToRetry.isEmpty { indicesToRetry.remove(watchedIndex) }
-        switch lookup(watched.partition, watched.version, prefix, Self.maximumChanges) {
+        switch lookup(watched.partition, watched.version, prefix, includesValues, Self.maximumChanges) {
         case .reported(let changes, let upTo):
             if watched.version == nil { hasAssignedFirstPosition = true }
             partitions[watchedIndex].version = upTo

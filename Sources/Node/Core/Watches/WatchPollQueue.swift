@@ -11,9 +11,9 @@ struct WatchPollQueue {
     /// could not be reported yet.
     private static let sweepIntervalMilliseconds: UInt64 = 20
 
-    /// Returns at most `limit` changes of a partition after a version; `nil` if this node has no replica of the
-    /// partition.
-    typealias ChangeLookup = (PartitionID, Version?, _ prefix: [UInt8], _ limit: Int) -> Changes?
+    /// Calls `PartitionMachine.changes` for a partition; `nil` if this node has no replica of the partition.
+    typealias ChangeLookup = (PartitionID, Version?, _ prefix: [UInt8], _ includesValues: Bool, _ limit: Int) ->
+        Changes?
 
     /// All polls, including those that have received their response since the last sweep.
     private var allPolls: [PendingWatchPoll] = []

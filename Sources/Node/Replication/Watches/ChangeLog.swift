@@ -8,11 +8,12 @@ import KVProtocols
 /// for them in the replica's `RecentChanges`.
 struct ChangeLog: Sendable {
     static let maximumEntries = 1_024
-    /// The limit for the total size of keys and values. The newest entry is kept regardless of its size.
+    /// The limit for the total size of keys and small values, and a separate one for the large values in memory. The
+    /// newest entry is kept regardless of its size.
     static let maximumBytes = 256 << 10
     /// The least time in milliseconds for which a new change may exceed those limits. Bulk writes can commit more than
     /// the limits at a time, before even the fastest watcher can ask for it.
-    static let gracePeriod: UInt64 = 250
+    static let gracePeriod: UInt64 = 1_000
     /// The multiple of the limits that applies to changes within their grace period.
     static let burstFactor = 8
     /// The time in milliseconds without a watch request after which the watchers are assumed to be gone.
@@ -21,9 +22,10 @@ struct ChangeLog: Sendable {
     /// The version after which the log starts. The log contains every chosen change after this version and before the
     /// proposal `nextSequence`.
     private(set) var startVersion: Version
-    /// The changes in ascending order of versions.
+    /// The changes in ascending order of versions. Those with a large value have an empty one instead.
     private var entries: [ChosenChange] = []
     private var bytes = 0
+    private var largeValues = LargeValues()
     /// The changes up to this version are past their grace period.
     private var agedVersion: Version
     /// The next value of `agedVersion`, and the time from which it applies.
@@ -88,7 +90,8 @@ struct ChangeLog: Sendable {
         nextSequence += 1
         // Writes to probe keys are left out, because their large values would displace the changes that watchers still
         // need.
-        guard let change, change.record.version > startVersion, !change.key.isProbe else { return }
+        guard var change, change.record.version > startVersion, !change.key.isProbe else { return }
+        largeValues.take(from: &change.record)
         entries.append(change)
         bytes += change.bytes
         trim()
@@ -104,6 +107,8 @@ struct ChangeLog: Sendable {
 
     /// Prepends older changes, which must be in ascending order. If they fit, the log then starts at `version`.
     mutating func prepend(_ older: [ChosenChange], downTo version: Version) {
+        var older: [ChosenChange] = older
+        for index in older.indices { largeValues.take(from: &older[index].record) }
         entries.insert(contentsOf: older, at: 0)
         bytes += older.reduce(0) { $0 + $1.bytes }
         agedVersion = max(agedVersion, startVersion)
@@ -125,12 +130,21 @@ struct ChangeLog: Sendable {
             (predecessorEnds + [Version(ballot: ballot, sequence: nextSequence - 1)]).suffix(
                 Self.maximumPredecessorCount))
         var floor = ends.count < Self.maximumPredecessorCount ? startVersion : max(startVersion, ends[0])
-        var bytes = 0
-        for entry in entries.reversed() where bytes <= maximumBytes {
-            bytes += entry.bytes + 16
-            if bytes > maximumBytes { floor = max(floor, entry.record.version) }
+        var (newestFirst, bytes): ([ChosenChange], Int) = ([], 0)
+        for entry in entries.reversed() where entry.record.version > floor {
+            let change: ChosenChange? = withValue(entry)
+            bytes += (change?.bytes ?? 0) + 16
+            if let change, bytes <= maximumBytes { newestFirst.append(change) } else { floor = entry.record.version }
         }
-        return ChangeHistory(floor: floor, changes: entries.filter { $0.record.version > floor }, lastVersions: ends)
+        return ChangeHistory(floor: floor, changes: newestFirst.reversed(), lastVersions: ends)
+    }
+
+    /// An entry with its value; `nil` if only the store has that value.
+    func withValue(_ entry: ChosenChange) -> ChosenChange? {
+        guard largeValues.size(of: entry.record.version) != nil else { return entry }
+        var change: ChosenChange = entry
+        change.record.value = largeValues.value(of: entry.record.version)
+        return change.record.isTombstone ? nil : change
     }
 
     /// Whether a version of an earlier leader falls in a gap between two inherited logs, where no change was committed.
@@ -142,11 +156,16 @@ struct ChangeLog: Sendable {
     /// Drops the oldest entries if the log exceeds its limits. A quarter is dropped at a time, because removing one
     /// entry from the front of the array costs as much as removing many.
     private mutating func trim() {
+        largeValues.release { [agedVersion, newest = entries.last?.record.version] version in
+            version == newest ? .max : Self.maximumBytes * (version <= agedVersion ? 1 : Self.burstFactor)
+        }
         guard exceedsLimits(from: 0, quarters: 4) else { return }
         var dropped = 0
         while exceedsLimits(from: dropped, quarters: 3) {
-            bytes -= entries[dropped].bytes
-            prefixes.retainIfWatched(entries[dropped])
+            let entry: ChosenChange = entries[dropped]
+            bytes -= entry.bytes
+            prefixes.retainIfWatched(entry, isLarge: largeValues.size(of: entry.record.version) != nil)
+            largeValues.removeOldest(entry.record.version)
             dropped += 1
         }
         startVersion = max(startVersion, entries[dropped - 1].record.version)
@@ -160,16 +179,27 @@ struct ChangeLog: Sendable {
         return entries.count - index > Self.maximumEntries / 4 * quarters || bytes > Self.maximumBytes / 4 * quarters
     }
 
-    /// The changes after `version`, oldest first. `areAll` is `true` if no further changes follow. Returns at most
-    /// `limit`, except to complete a transaction. O(log(entries) + changes returned).
-    func changes(after version: Version, limit: Int) -> (changes: ArraySlice<ChosenChange>, areAll: Bool) {
+    /// The entries after `version`, oldest first, without their large values. `areAll` is `true` if no further changes
+    /// follow. Returns at most `limit`, except to complete a transaction. O(log(entries) + changes returned).
+    /// - Parameter valuePrefix: the page also ends once the large values under this prefix reach `Changes.pageBytes`.
+    func changes(after version: Version, limit: Int, valuePrefix: [UInt8]? = nil) -> (
+        changes: ArraySlice<ChosenChange>, areAll: Bool
+    ) {
         var low = 0
         var high = entries.count
         while low < high {
             let middle = (low + high) / 2
             if entries[middle].record.version > version { high = middle } else { low = middle + 1 }
         }
-        var end = min(entries.count, low + limit)
+        var (end, valueBytes): (Int, Int) = (low, 0)
+        while end < entries.count, end - low < limit, valueBytes < Changes.pageBytes {
+            if let size = largeValues.size(of: entries[end].record.version), let valuePrefix,
+                entries[end].key.hasPrefix(valuePrefix)
+            {
+                valueBytes += size
+            }
+            end += 1
+        }
         while end > low, end < entries.count, let transaction = entries[end - 1].transaction,
             entries[end].transaction == transaction
         { end += 1 }

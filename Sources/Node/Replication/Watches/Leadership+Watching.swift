@@ -3,7 +3,7 @@ public import KVProtocols
 /// A leader's response to a watcher's request for the partition's changes after a given version.
 public enum Changes: Hashable, Sendable {
     /// Chosen changes, oldest first. They include every change with the watched prefix up to the version `upTo`, and
-    /// may include changes of other keys.
+    /// may include changes of other keys. A value that was not requested may be empty.
     case reported([ChosenChange], upTo: Version)
     /// Some changes can no longer be reported. The watch continues from `upTo`.
     case lost(upTo: Version)
@@ -11,6 +11,9 @@ public enum Changes: Hashable, Sendable {
     case notYet
     /// The node is not the leader, or a later leader has replaced it.
     case notLeading
+
+    /// The size of requested values at which a report may end, because large ones may have to be read from the store.
+    package static let pageBytes: Int = 1 << 20
 }
 
 /// Serves watches.
@@ -25,8 +28,8 @@ public enum Changes: Hashable, Sendable {
 extension Leadership {
     /// Returns the changes after `version` for a watcher; see `PartitionMachine.changes`.
     mutating func changes(
-        after version: Version?, prefix: [UInt8], limit: Int, of replica: inout ReplicaState, now: UInt64,
-        store: some ReplicaStore
+        after version: Version?, prefix: [UInt8], includesValues: Bool, limit: Int, of replica: inout ReplicaState,
+        now: UInt64, store: some ReplicaStore
     ) -> Changes {
         guard knowsAllKeys, transactions.isTakeoverComplete else { return .notYet }
         beginLog(now: now)
@@ -57,9 +60,41 @@ extension Leadership {
             case .found: break
             }
         }
-        guard let (changes, includesAll) = changeLog?.changes(after: version, limit: limit) else { return .notYet }
-        let upTo = includesAll ? max(version, newest) : changes.last?.record.version ?? version
-        return .reported((dropped ?? []) + changes, upTo: upTo)
+        guard let page = changeLog?.changes(after: version, limit: limit, valuePrefix: includesValues ? prefix : nil)
+        else { return .notYet }
+        let upTo = page.areAll ? max(version, newest) : page.changes.last?.record.version ?? version
+        switch includesValues ? withValues(page.changes, of: prefix, store: store) : .found(Array(page.changes)) {
+        case .found(let changes): return .reported((dropped ?? []) + changes, upTo: upTo)
+        case .absent: return .lost(upTo: newest)
+        case .corrupt, .unreadable: return .notYet
+        }
+    }
+
+    /// Adds the large values of the keys with this prefix to the log's entries. The result is `.absent` if a value has
+    /// left the log's memory and has been replaced in the store.
+    private func withValues(_ entries: ArraySlice<ChosenChange>, of prefix: [UInt8], store: some ReplicaStore)
+        -> LookupResult<[ChosenChange]>
+    {
+        guard let changeLog else { return .absent }
+        var (changes, stored): ([ChosenChange], [Int]) = (Array(entries), [])
+        for index in changes.indices where changes[index].key.hasPrefix(prefix) {
+            if let change = changeLog.withValue(changes[index]) {
+                changes[index] = change
+            } else {
+                stored.append(index)
+            }
+        }
+        // Counting starts all fetches together.
+        guard stored.count(where: { !store.prefetch(changes[$0].key, value: true) }) == 0 else { return .unreadable }
+        for index in stored {
+            switch store.record(of: changes[index].key) {
+            case .found(let record) where record.version == changes[index].record.version:
+                changes[index].record = record
+            case .found, .absent, .corrupt: return .absent
+            case .unreadable: return .unreadable
+            }
+        }
+        return .found(changes)
     }
 
     /// Checks a watcher's version that has the ballot of a later leader.

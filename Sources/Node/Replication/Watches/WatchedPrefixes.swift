@@ -39,11 +39,12 @@ struct WatchedPrefixes: Sendable {
     }
 
     /// Receives the log's oldest change when the log drops it, and keeps the change if it has a watched prefix.
-    mutating func retainIfWatched(_ change: ChosenChange) {
+    /// - Parameter isLarge: whether `LargeValues` has taken the change's value.
+    mutating func retainIfWatched(_ change: ChosenChange, isLarge: Bool) {
         guard change.record.version > newestDroppedVersion else { return }
         newestDroppedVersion = change.record.version
         guard prefixes.keys.contains(where: change.key.hasPrefix) else { return }
-        guard change.bytes <= Self.maximumBytes / 2 else { return raiseFloors(change) }
+        guard !isLarge else { return raiseFloors(change) }
         entries.append(change)
         bytes += change.bytes
         guard entries.count > Self.maximumEntries || bytes > Self.maximumBytes else { return }
