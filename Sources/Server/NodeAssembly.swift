@@ -289,7 +289,7 @@ package struct NodeAssembly: Service {
                 cluster, dataDirectory: configuration.backend.path, access: security.access, audit: security.audit,
                 logger: logger),
             CredentialReporter(certificates: security.certificates, access: security.access),
-            controlPlane.hostNotes, configuration.limits.requestSizes, controlPlane.historyCopy,
+            controlPlane.hostNotes, configuration.limits.requestSizes, controlPlane.historyCopy, controlPlane.lossWatch,
             try AbsenceReporter(storage.directory, heartbeatInterval: cluster.heartbeat, logger: logger) {
                 controlPlane.status
             },
@@ -297,7 +297,7 @@ package struct NodeAssembly: Service {
         if configuration.control != nil || owner.hostApplication != nil {
             contributors.append(controlPlane.rolloutGate)
         }
-        if let host = owner.hostApplication { contributors += [host.departure, controlPlane.lossWatch] }
+        if let host = owner.hostApplication { contributors.append(host.departure) }
         let http = HTTPControllerLink(
             scheme: security.scheme, address: cluster.controlAddresses[0].description, client: client,
             certificates: security.certificates)
@@ -333,7 +333,8 @@ package struct NodeAssembly: Service {
             node: node, maximumWatches: maximumWatches,
             maximumResponseBytes: budget.memory.responseBytes, maximumRedisValueLength: redisValueBytes,
             sampler: sampler, frontEndMetrics: frontEndMetrics(adding: redis.metrics))
-        let http: NodeHTTPServer? = opensPorts ? makeHTTPServer(service, security, loops.http) : nil
+        let http: NodeHTTPServer? =
+            opensPorts ? makeHTTPServer(service, security, controlPlane.lossWatch, loops.http) : nil
         // Listeners stop in reverse order. The HTTP port must stop last, because the control port forwards key
         // operations to it.
         var listeners: [any Service] = redis.listeners
@@ -356,7 +357,7 @@ package struct NodeAssembly: Service {
     }
 
     private func makeHTTPServer(
-        _ service: KeyService, _ security: ServerSecurity, _ loops: any EventLoopGroup
+        _ service: KeyService, _ security: ServerSecurity, _ lossWatch: LossWatch, _ loops: any EventLoopGroup
     ) -> NodeHTTPServer {
         NodeHTTPServer(
             sharing: service, host: configuration.listen.host, port: configuration.listen.port,
@@ -365,7 +366,7 @@ package struct NodeAssembly: Service {
             hosts: AcceptedHosts(of: cluster), security: security,
             maximumBodyLength: configuration.limits.maxBodyBytes,
             controllerURL: configuration.control?.publicURL ?? cluster.consoleURLs[0],
-            eventLoopGroup: loops, logger: logger,
+            loss: { lossWatch.loss }, eventLoopGroup: loops, logger: logger,
             onBound: { [logger, configuration] _ in
                 logger.notice(
                     "node started; it listens for clients and peers",

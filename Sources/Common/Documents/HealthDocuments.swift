@@ -203,7 +203,7 @@ package struct NodeHealthDocument: Codable, Hashable, Sendable {
     package var bytesFree: UInt64
     /// The node's partial failures; absent when there are none.
     package var conditions: [HealthFinding]?
-    /// See `HealthDocument.lost`. Only a program that embeds the node gets it.
+    /// See `HealthDocument.lost`. It is from the controller's last reply to this node.
     package var lost: LossDocument?
 
     /// - Parameter isReady: whether the node can serve.

@@ -6,8 +6,7 @@ package import KVService
 
 extension InProcessServer {
     /// The HTTP API of a node, for the program that embeds it.
-    /// - Parameter loss: the partitions that a recovery has lost. `GET /health` reports them, because that program may
-    ///   be unable to reach the controller.
+    /// - Parameter loss: the partitions that a recovery has lost, for `GET /health`.
     package init(_ service: KeyService, access: AccessControl?, loss: @escaping @Sendable () -> LossDocument?) {
         self.init(
             Routes(

@@ -1,5 +1,6 @@
 internal import HTTPTypes
 internal import HummingbirdCore
+package import KVDocuments
 public import KVHTTP
 public import KVNode
 internal import KVProtocols
@@ -43,16 +44,19 @@ public struct NodeHTTPServer: Service {
 
     /// Creates a server for a `KeyService` that other listeners may share. The service's limits on watches and response
     /// memory apply to all of them together.
-    /// - Parameter controllerURL: the controller's base URL for clients.
+    /// - Parameters:
+    ///   - controllerURL: the controller's base URL for clients.
+    ///   - loss: the partitions that a recovery has lost, for `GET /health`.
     package init(
         sharing service: KeyService, host: String, port: Int, limits: HTTPServerLimits, hosts: AcceptedHosts,
         security: ServerSecurity, maximumBodyLength: Int?, controllerURL: String? = nil, usesFastPath: Bool = true,
-        eventLoopGroup: any EventLoopGroup, logger: Logger, onBound: @escaping @Sendable (Int) async -> Void
+        loss: @escaping @Sendable () -> LossDocument? = { nil }, eventLoopGroup: any EventLoopGroup, logger: Logger,
+        onBound: @escaping @Sendable (Int) async -> Void
     ) {
         self.service = service
         let routes = Routes(
             service, access: security.access, controllerURL: controllerURL, maximumBodyLength: maximumBodyLength,
-            usesFastPath: usesFastPath)
+            usesFastPath: usesFastPath, loss: loss)
         server = HTTPServer(
             host: host, port: port, limits: limits, hosts: hosts, security: security, routes: routes,
             responseBudget: service.responseBudget,

@@ -6,7 +6,7 @@ import KVSnapshot
 /// The partitions that a recovery has lost, and that are not restored. A later snapshot looks complete, but cannot
 /// bring their keys back.
 struct PartitionLoss {
-    /// The fields that an embedded node reports in place of the controller.
+    /// The fields that both the controller and the nodes report.
     private struct Health: Decodable {
         let lost: LossDocument?
         let clusterID: String?
@@ -24,17 +24,19 @@ struct PartitionLoss {
 
     var partitions: [Int] { loss.partitions }
 
-    /// Queries the controller. Returns `nil` if nothing is lost, or with a warning if no controller responds, because
-    /// backups must work without one.
+    /// Returns `nil` if nothing is lost. Backups must work without a controller, so a node's last report from it is
+    /// used instead. If that shows no loss, the result comes with a note, because a node forgets it in a restart.
     static func fetch(through context: TransferContext) async -> PartitionLoss? {
-        do throws(StoreError) {
-            let health: Health = try await context.store.controller().withTimeout(timeout).document(
-                "/health", as: Health.self)
-            return health.lost.map { PartitionLoss(loss: $0, clusterID: health.clusterID) }
-        } catch {
+        do { return try await fetch(from: context.store.controller()) } catch {
+            if let loss = try? await fetch(from: context.store) { return loss }
             context.note("cannot check whether a recovery has lost partitions: \(error.message)")
             return nil
         }
+    }
+
+    private static func fetch(from server: StoreClient) async throws(StoreError) -> PartitionLoss? {
+        let health: Health = try await server.withTimeout(timeout).document("/health", as: Health.self)
+        return health.lost.map { PartitionLoss(loss: $0, clusterID: health.clusterID) }
     }
 
     /// Returns the lost partitions that the snapshot cannot restore, and the reason; `nil` if there are none.

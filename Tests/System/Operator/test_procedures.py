@@ -268,6 +268,15 @@ class MistakeTests(Case):
         self.put("later", "worker3")
         self.assertEqual(self.kv("list -o raw", "worker3").split(), ["kept", "later"])
 
+    def save_without_the_controller(self):
+        node = (self.machines.all["worker1"].host, CLIENT_PORT)
+        eventually(lambda: "lost" in get_json(node, "/health"), "the node's report of the loss")
+        self.stop("controller")
+        save = f"snapshot save --url http://{host_port(node)} alone.kvsnap"
+        self.assertIn("lacks the keys", self.kv(save, status=1))
+        self.restart("controller")
+        self.await_status("controller", lambda health: "lost" in health)
+
     def test_only_a_snapshot_from_before_a_loss_ends_the_advice(self):
         self.start(nodes=THREE[:2], configured=THREE[:2], policy=(1, 1, 1), is_embedded=False)
         kv = functools.partial(self.kv, through="controller")
@@ -279,6 +288,7 @@ class MistakeTests(Case):
         self.assertIn("lacks the keys", kv("snapshot save after.kvsnap", status=1))
         self.assertIn("lost partitions", kv("snapshot inspect after.kvsnap", status=1))
         self.assertIn("lacks the keys", kv("export after.jsonl", status=1))
+        self.save_without_the_controller()
         self.assertIn("after their loss", kv(f"snapshot restore --partitions {lost} after.kvsnap", status=1))
         self.assertIn("after their loss", kv("snapshot restore after.kvsnap"))
         eventually(lambda: "snapshot.restore_end" in kv("events"), "the audit record")
