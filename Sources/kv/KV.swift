@@ -73,15 +73,19 @@ struct KV: AsyncParsableCommand {
         do {
             var command = try Invocation.parse(ParentWatch.startIfRequested(Array(RawArguments.all.dropFirst())))
             commandType = type(of: command)
-            try RawArguments.checkEncoding(command)
             WriteCommands.begin(command)
             defer { WriteCommands.end() }
+            try RawArguments.checkEncoding(command)
             if var asynchronous = command as? any AsyncParsableCommand {
                 try await asynchronous.run()
             } else {
                 try command.run()
             }
         } catch {
+            // The parser also throws to show help.
+            if commandType == nil, exitCode(for: error) != .success {
+                WriteCommands.recordRejected(Array(RawArguments.all.dropFirst()))
+            }
             reportAndExit(with: error, in: commandType)
         }
     }

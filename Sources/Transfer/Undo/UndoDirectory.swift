@@ -71,8 +71,8 @@ package struct UndoDirectory: Sendable {
         }
         throw TransferError(
             .error,
-            "nothing was changed, because \(problem). To undo another command, name its file from `kv undo --list` or "
-                + "--undo-file")
+            "nothing was changed, because \(problem). If it had --undo-file, name that file. To undo an earlier "
+                + "command, name its file from `kv undo --list`")
     }
 
     package func isLastCommands(_ file: String) -> Bool {

@@ -74,6 +74,22 @@ enum Invocation {
             """
     }
 
+    /// The command that a command line names, even if its other arguments are invalid; `nil` if it is unknown.
+    static func command(namedBy arguments: [String]) -> (any ParsableCommand.Type)? {
+        guard let words = try? normalized(arguments) else { return nil }
+        var command: any ParsableCommand.Type = KV.self
+        for word in words {
+            guard let child = command.children.first(where: { $0.nameAndAliases.contains(word) }) else { break }
+            command = child
+        }
+        return command
+    }
+
+    /// The words after `kv` that name a command, such as `snapshot restore`.
+    static func name(of command: any ParsableCommand.Type) -> String {
+        (path(to: command, from: KV.self) ?? []).dropFirst().joined(separator: " ")
+    }
+
     private static func path(to command: any ParsableCommand.Type, from parent: any ParsableCommand.Type) -> [String]? {
         guard parent != command else { return [parent.commandLineName] }
         return parent.children.lazy.compactMap { path(to: command, from: $0) }.first.map {

@@ -17,29 +17,42 @@ enum WriteCommands {
     }
 
     static func begin(_ command: any ParsableCommand) {
-        guard let name = name(ifWriting: command) else { return }
+        if mayWrite(command) { leaveMark(of: type(of: command)) }
+    }
+
+    static func end() { warningOfFailure { try mark?.deleteEarlierMarks() } }
+
+    /// Records a command whose arguments were rejected as one that failed, because its user may run `kv undo` next.
+    static func recordRejected(_ arguments: [String]) {
+        guard let command = Invocation.command(namedBy: arguments), isWriter(command) else { return }
+        leaveMark(of: command)
+        end()
+    }
+
+    private static func leaveMark(of command: any ParsableCommand.Type) {
+        let name: String = Invocation.name(of: command)
         var mark = UndoMark(directory: UndoDirectory(), command: name)
         warningOfFailure { mark = try UndoDirectory().beginWrite(name) }
         runningMark.locked { [mark] in $0 = mark }
     }
 
-    static func end() { warningOfFailure { try mark?.deleteEarlierMarks() } }
+    private static func isWriter(_ command: any ParsableCommand.Type) -> Bool {
+        let writers: [any ParsableCommand.Type] = [
+            Put.self, Increment.self, Lock.self, RunSession.self, BenchCluster.self, Delete.self, TimeToLive.self,
+            Transact.self, Import.self, RestoreSnapshot.self,
+        ]
+        return writers.contains { $0 == command }
+    }
 
-    private static func name(ifWriting command: any ParsableCommand) -> String? {
+    private static func mayWrite(_ command: any ParsableCommand) -> Bool {
         switch command {
-        case is Put: "put"
-        case is Increment: "incr"
-        case is Lock: "lock"
-        case is RunSession: "session"
-        case is BenchCluster: "bench cluster"
-        case let command as Delete where !command.dryRun: "del"
-        case let command as TimeToLive where command.remove || command.duration != nil: "ttl"
-        case let command as Transact where command.mayWrite: "txn"
-        case let command as Import where !command.dryRun: "import"
-        case let command as RestoreSnapshot where !command.dryRun && (command.yes || !command.replace):
-            "snapshot restore"
-        case let command as Undo where command.skipsCommands: "undo"
-        default: nil
+        case let command as Delete: !command.dryRun
+        case let command as TimeToLive: command.remove || command.duration != nil
+        case let command as Transact: command.mayWrite
+        case let command as Import: !command.dryRun
+        case let command as RestoreSnapshot: !command.dryRun && (command.yes || !command.replace)
+        case let command as Undo: command.skipsCommands
+        default: isWriter(type(of: command))
         }
     }
 

@@ -196,6 +196,26 @@ class UndoTests(UndoCase):
         self.kv("undo --yes")
         self.assertEqual(self.kv("get good"), "wanted")
 
+    def test_a_rejected_write_command_does_not_expose_the_previous_one(self):
+        self.use(self.cluster())
+        for line, name in (
+            ("put n x --tll 5", "put"),
+            ("--timeout 5s put n x --ttl bogus", "put"),
+            ("del --prefix=", "del"),
+            ("snapshot restore", "snapshot restore"),
+        ):
+            self.kv("put good wanted")
+            self.kv(line, status=64)
+            self.kv("undo --yes", status=1)
+            self.assertIn(f"the last write command, `kv {name}`,", self.notes, line)
+            self.assertEqual(self.kv("get good"), "wanted", line)
+        self.kv("put good mistake")
+        self.kv("put --help")
+        for line in ("get --typo", "undo --typo", "typo"):
+            self.kv(line, status=64)
+        self.kv("undo --yes")
+        self.assertEqual(self.kv("get good"), "wanted")
+
     def test_a_full_state_disk_does_not_expose_the_previous_command(self):
         self.use(self.cluster())
         for size, inodes in ((2 << 20, 100), (0, 10)):
