@@ -64,6 +64,7 @@ struct SaveSnapshot: AsyncParsableCommand {
         }
         let output = try SnapshotOutput(file, replacing: force)
         let end: SnapshotEnd = try await save(to: output)
+        if prefix != nil, end.records == 0 { Output.note("warning: no key has this prefix") }
         Output.note(
             """
             \(counted(end.records, "record")), \(end.bytes) bytes of keys and values, content \

@@ -40,6 +40,8 @@ class VersionTests(BackupCase):
         for source, target in ((first, second), (second, third)):
             self.shell(source.url(), f"kv snapshot save --prefix none - | kv snapshot restore --url {target.url()} -")
             self.assertGreater(min(new_versions(target))[0], max(new_versions(source))[0] + 10**13)
+        notes = self.shell(first.url(), "kv snapshot save --prefix none none.kvsnap 2>&1")
+        self.assertIn("no key has this prefix", notes)
         self.shell(first.url(), "kv snapshot save a.kvsnap")
         highest = max(new_versions(third))
         self.shell(first.url(), f"kv snapshot restore --overwrite --above {'.'.join(map(str, highest))} a.kvsnap")
