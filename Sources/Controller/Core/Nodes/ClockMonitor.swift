@@ -39,7 +39,7 @@ struct ClockMonitor {
             events.raise(HealthFinding(.clockSkew, skewReasons(view).joined(separator: ". ")))
         } else {
             events.log(
-                .alarmCleared, .info, "The clocks of the controller and all nodes are synchronized again",
+                .alarmCleared, .info, "The clocks of the controller and all live nodes are synchronized",
                 code: .clockSkew)
         }
     }
