@@ -117,7 +117,9 @@ export class Client {
   /** Reads a key linearizably. Resolves to null if it is absent.
    * @param {string} key @param {KeyOptions} options @returns {Promise<Entry | null>} */
   async get(key, options = {}) {
-    return this.#call("GET", keyPath(key), checkOptions(options, "query"), readEntry).catch(nullIfAbsent);
+    const { query } = checkOptions(options, "query");
+    check(!query?.wait && !query?.raw, "instead of wait and raw, use followKey and the entry's bytes");
+    return this.#call("GET", keyPath(key), options, readEntry).catch(nullIfAbsent);
   }
 
   /** Writes a key durably. Without `ttl` or `keepTtl`, it removes the expiry. May throw `condition_failed`.

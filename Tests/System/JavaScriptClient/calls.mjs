@@ -85,6 +85,8 @@ test("a call of the wrong shape fails before its first request", async () => {
     () => store.batch({ op: "get", key: "k" }),
     () => store.batch([{ op: "set", key: "k", value: "v" }]),
     () => store.transaction({ if: { key: "k", absent: true } }),
+    () => store.get("k", { query: { wait: "1s" } }),
+    () => store.get("k", { query: { raw: true } }),
     () => store.followKey("k", { waitMs: 0 }).next(),
     () => store.follow("k", { onError: 1 }).next(),
   ];
