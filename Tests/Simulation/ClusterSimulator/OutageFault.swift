@@ -126,13 +126,18 @@ final class OutageFault {
         return (rows + state.nodes.filter { $0.state == .down }.map(\.name)).sorted()
     }
 
+    /// A node that fails and is revived between two reports leaves their summaries equal, but its links are unknown.
+    private var lastReturn: UInt64? {
+        cluster.controller.call { $0.events().events.filter { $0.kind == .nodeReturned }.map(\.id).max() } ?? nil
+    }
+
     private func settledReport() -> StateDocument? {
         time.run(for: 2_000_000)
         for attempt in 1...8 {
-            let before = summary(report())
+            let (before, returnBefore) = (summary(report()), lastReturn)
             time.run(for: 1_500_000)
             // Requests that have failed at some nodes stay in the report for a while.
-            if let state = report(), summary(state) == before,
+            if let state = report(), summary(state) == before, lastReturn == returnBefore,
                 attempt == 8 || !state.health.reasonCodes.contains(.requestsFailing)
             {
                 return state
