@@ -26,8 +26,6 @@ enum ServerProcess {
         logger: Logger, owner: ServerOwner, beforeShutdown: @escaping @Sendable () async -> Void = {}
     ) async throws {
         let ownsSignals = owner.hostApplication == nil
-        let secondSignal = Task { if ownsSignals { await ForcedExit.exitOnSecondSignal(logger) } }
-        defer { secondSignal.cancel() }
         var errorOnlyLogger = logger
         errorOnlyLogger.logLevel = max(logger.logLevel, .error)
         let isStopping = Atomic(false)
@@ -35,7 +33,14 @@ enum ServerProcess {
             isStopping.store(true, ordering: .relaxed)
             await beforeShutdown()
         }
-        var services: [any Service] = [BackgroundService(work: core)] + listeners + [preShutdownService]
+        let coreService = BackgroundService {
+            // The group listens for signals before it starts a service. An earlier listener could take the first signal
+            // alone, and the server would keep running.
+            let secondSignal = Task { if ownsSignals { await ForcedExit.exitOnSecondSignal(logger) } }
+            defer { secondSignal.cancel() }
+            try await core()
+        }
+        var services: [any Service] = [coreService] + listeners + [preShutdownService]
         if let access = security.access {
             services.append(BackgroundService { await access.watchTokenFile(logger: logger) })
         }

@@ -6,10 +6,12 @@ import os
 import pathlib
 import re
 import shutil
+import signal
 import struct
 import subprocess
 import tempfile
 import threading
+import time
 import unittest
 
 import kvstore
@@ -80,6 +82,22 @@ class Creating(Case):
         self.kv("config", "check", "cluster.json")
         path = json.loads((self.directory / "cluster.json").read_text())["nodes"][0]["backend"]["path"]
         self.assertEqual(path, f"{self.directory.resolve()}/data/demo/worker1")
+
+
+class Stopping(Case):
+    def test_a_signal_stops_a_server_at_every_moment_of_its_start(self):
+        def handles_sigterm(server):
+            status = pathlib.Path(f"/proc/{server.pid}/status").read_text()
+            return int(re.search(r"SigCgt:\s*(\w+)", status)[1], 16) >> (signal.SIGTERM - 1) & 1
+
+        for server in self.make().servers.values():
+            for delay in (0, 0, 0, 0.001, 0.003, 0.01, 0.03):
+                server.start()
+                # Any pause between these checks would miss the moment at which the first handler appears.
+                while not handles_sigterm(server):
+                    server.check()
+                time.sleep(delay)
+                self.assertEqual(server.stop(), 0, f"{server.name} after {delay} s:\n{server.last_words()}")
 
 
 class Following(Case):
