@@ -74,6 +74,7 @@ def first_burst(trial):
 def burst_after_a_cut(trial):
     trial.expect("get", "absent")
     trial.front.cut()
+    trial.await_noticed_cut()
     first_burst(trial)
 
 

@@ -103,6 +103,12 @@ class Trial(contextlib.ExitStack):
         eventually(lambda: self.expect("incr", "failed: .*") or self.front.connections > connections, "a connection")
         self.test.assertEqual((self.front.requests[requests:], self.front.plain_connections), ([], 0))
 
+    def await_noticed_cut(self):
+        """A write on a cut connection has an unknown outcome. Only Python checks a connection before it reuses it."""
+        if self.client == "swift":
+            half_closed, sockets = f":{self.front.address[1]:04X} 08 ", pathlib.Path("/proc/net/tcp")
+            eventually(lambda: half_closed not in sockets.read_text(), "the client closes its connections", PATIENCE)
+
     def present(self, authority):
         self.front.present(self.test.security[authority])
         self.front.cut()
