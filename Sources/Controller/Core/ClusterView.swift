@@ -113,6 +113,11 @@ struct ClusterView {
         return leaders
     }
 
+    /// The partitions whose leader reaches its followers, but sends the controller no heartbeats.
+    var partitionsWithSilentLeader: Set<PartitionID> {
+        Set(heartbeats.filter { detector.isLive($0.key) }.values.flatMap { $0.following ?? [] })
+    }
+
     /// Whether the heartbeat comes from a node whose data belongs to another cluster. A node without a map does not
     /// count, because it has no data.
     func isFromAnotherCluster(_ heartbeat: Heartbeat) -> Bool {

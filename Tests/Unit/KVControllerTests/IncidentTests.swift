@@ -29,6 +29,24 @@ import Testing
         #expect(await cluster.events(.rereplicationFinished).map(\.code) == ["cancelled"])
     }
 
+    @Test(arguments: [false, true]) func anOutageLastsUntilItsPartitionsHaveLeaders(isLeaderSilent: Bool) async throws {
+        var cluster = try await started(3)
+        try cluster.stop("worker2", "worker3")
+        for index in cluster.nodes.indices { cluster.nodes[index].adjust = { $0.leading = [] } }
+        try await cluster.run(10_000)
+        try cluster.start("worker2")
+        try await cluster.run(5_000)
+        #expect(await cluster.controller.events().events.count { $0.code == "no_quorum" } == 1)
+        let partitions = try await cluster.map().partitions.indices.map { PartitionID(UInt16($0)) }
+        for index in cluster.nodes.indices {
+            cluster.nodes[index].adjust = { if isLeaderSilent { ($0.leading, $0.following) = ([], partitions) } }
+        }
+        try await cluster.run(1_000)
+        let outage = await cluster.controller.events().events.filter { $0.code == "no_quorum" }
+        #expect(outage.map(\.kind) == [.alarmRaised, .alarmCleared])
+        #expect(outage.last?.durationMs == 12_500)
+    }
+
     @Test(arguments: [UInt64(0), 77])
     func aSecondProcessWithANodesNameIsOneIncident(clusterID: UInt64) async throws {
         var cluster = try await started(4)

@@ -39,8 +39,17 @@ struct OutageMonitor {
             self.resumedAt = nil
         }
         let affected: [ClusterHealth.Partition] = partitions.filter { !$0.hasQuorum }
-        guard let effect = FailureReport.effect(on: affected) else { return end(at: now, total: partitions.count) }
+        guard let effect = FailureReport.effect(on: affected) else {
+            // A heartbeat does not show that its sender reaches the other replicas, but an election does.
+            if outage != nil, Self.hasEveryLeader(view) { end(at: now, total: partitions.count) }
+            return
+        }
         extend(since: now, affected.count, of: partitions.count, effect, unreadable: affected.count { !$0.servesReads })
+    }
+
+    private static func hasEveryLeader(_ view: ClusterView) -> Bool {
+        let silent: Set<PartitionID> = view.partitionsWithSilentLeader
+        return view.leaders().enumerated().allSatisfy { $1 != nil || silent.contains(PartitionID(UInt16($0))) }
     }
 
     /// Continues an outage that the event log leaves open, and logs those since its last one. The newest stays open if

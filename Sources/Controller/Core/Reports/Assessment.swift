@@ -40,8 +40,7 @@ struct Assessment {
             memberships.contains(where: \.isJoint)
             || view.now < history.lastMapChange.since + HealthHistory.maximumMovePauseMilliseconds
         let observedFailures = ObservedFailures(view, history, health)
-        let ledByNodeWithoutHeartbeat: Set<PartitionID> = Set(
-            view.heartbeats.filter { view.detector.isLive($0.key) }.values.flatMap { $0.following ?? [] })
+        let ledByNodeWithoutHeartbeat: Set<PartitionID> = view.partitionsWithSilentLeader
         self.health = health
         self.observedFailures = observedFailures
         partitions = memberships.enumerated().map { index, membership in
