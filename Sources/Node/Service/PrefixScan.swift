@@ -225,50 +225,38 @@ struct PrefixScan: Sendable {
     /// serious failure.
     private func delete(_ entries: [ListReply.Entry], _ progress: inout PrefixProgress) async -> Outcome? {
         let concurrency = max(1, Self.concurrency / max(1, scanQueue.runningCount))
-        let outcomes: [Outcome] = await delete(entries, concurrency: concurrency)
         var failure: Outcome?
-        for (entry, outcome) in zip(entries, outcomes) {
-            switch outcome {
-            case .written: progress.count += 1
-            case .conditionFailed(current: nil), .absent: break
-            case .rejected: failure = failure ?? outcome
-            default: failure = outcome
+        for delete in await delete(entries, concurrency: concurrency) {
+            if delete.hasDeletedKey { progress.count += 1 }
+            switch delete.failure {
+            case nil, .rejected: failure = failure ?? delete.failure
+            default: failure = delete.failure
             }
-            if failure == nil { progress.after = entry.key }
+            if failure == nil { progress.after = delete.key }
         }
         return failure
     }
 
-    /// The deletes are conditional, so that a key that another client has deleted is not counted. The first attempt
-    /// requires the listed version, so that a delete that takes effect late cannot remove a newer value.
-    private func delete(_ entries: [ListReply.Entry], concurrency: Int) async -> [Outcome] {
-        var outcomes = [Outcome](repeating: .rejected(.timeout), count: entries.count)
-        var conditions: [Condition] = entries.map { .version([$0.record.version]) }
+    private func delete(_ entries: [ListReply.Entry], concurrency: Int) async -> [ListedDelete] {
+        var deletes: [ListedDelete] = entries.map { ListedDelete($0.key, version: $0.record.version) }
         // Partitions are ranges of slots, so this order puts each partition's deletes together.
         let slots: [UInt16] = entries.map { Slot(of: $0.key).rawValue }
         var pending: [Int] = entries.indices.sorted { slots[$0] < slots[$1] }
         while !pending.isEmpty {
-            let results: [BatchRun.Result] = await run(
-                pending.map { .delete(entries[$0].key, conditions[$0]) }, concurrency)
-            var (changed, rejected): ([Int], [Int]) = ([], [])
-            for case (let position, let result?) in results {
-                let index: Int = pending[position]
-                // An attempt that had no time to start must not hide why the previous one was rejected.
-                if result.outcome != .rejected(.timeout) { outcomes[index] = result.outcome }
-                if case .rejected = result.outcome { rejected.append(index) }
-                guard case .conditionFailed(current: _?) = result.outcome, conditions[index] != .present else {
-                    continue
+            var (next, postponed): ([Int], [Int]) = ([], [])
+            for case (let position, let result?) in await run(pending.map { deletes[$0].operation }, concurrency) {
+                switch deletes[pending[position]].record(result.outcome) {
+                case .never: break
+                case .immediately: next.append(pending[position])
+                case .afterPause: postponed.append(pending[position])
                 }
-                (conditions[index], outcomes[index]) = (.present, .rejected(.timeout))
-                changed.append(index)
             }
-            pending = changed
-            // A full disk or write buffer accepts more deletes after its next flush.
-            guard !rejected.isEmpty, ContinuousClock.now + Self.retryInterval < deleteCutoff else { continue }
+            pending = next
+            guard !postponed.isEmpty, ContinuousClock.now + Self.retryInterval < deleteCutoff else { continue }
             do { try await Task.sleep(for: Self.retryInterval) } catch { break }
-            pending += rejected
+            pending += postponed
         }
-        return outcomes
+        return deletes
     }
 
     private func run(_ deletes: [Operation], _ concurrency: Int) async -> [BatchRun.Result] {

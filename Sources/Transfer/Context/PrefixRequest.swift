@@ -48,7 +48,8 @@ package struct PrefixRequest {
                 total += Int(page.count)
                 cursor = page.nextCursor
             } catch {
-                throw deletes && total > 0 ? Self.partialDeleteFailure(after: total, by: error) : error
+                let isPartial: Bool = deletes && (total > 0 || error.code == .outcomeUnknown)
+                throw isPartial ? Self.partialDeleteFailure(after: total, by: error) : error
             }
             context.progress(deletes ? .deleting : .counting, total)
         } while cursor != nil

@@ -12,6 +12,8 @@ struct ImportWriter: Sendable {
         var version: Version?
         /// Set only while the changes are saved.
         var change: UndoChange?
+        /// Whether an earlier attempt had an unknown outcome.
+        var mayHaveHappened: Bool = false
     }
 
     /// The largest difference at which two expiry times count as equal. Some inputs have TTLs, so the times differ
@@ -74,6 +76,7 @@ struct ImportWriter: Sendable {
             case .failed(let error) where error.kind == .invalid: outcome.fail(write.entry, error.message)
             case .failed(let error) where error.kind != .conflict:
                 remaining.append(write)
+                if error.mayHaveHappened { remaining[remaining.count - 1].mayHaveHappened = true }
                 guard failure == nil || !TransferError(error).isTransient else { continue }
                 // The error message names the first write.
                 remaining.swapAt(0, remaining.count - 1)
@@ -101,10 +104,11 @@ struct ImportWriter: Sendable {
         try await store.read(writes.map(\.entry.key)) { index, stored in
             let entry: ImportEntry = writes[index].entry
             if let stored, matches(stored, entry) {
-                counted.alreadyPresentCount += 1
+                if writes[index].mayHaveHappened { counted.writtenCount += 1 } else { counted.alreadyPresentCount += 1 }
             } else if stored == nil || overwrites {
                 let change: UndoChange? = isSaving ? UndoChange(importing: entry, over: stored) : nil
-                needed.append(Write(entry: entry, version: stored?.version, change: change))
+                needed.append(writes[index])
+                (needed[needed.count - 1].version, needed[needed.count - 1].change) = (stored?.version, change)
             } else {
                 counted.conflictingKeys.append(ImportReport.quoted(entry.key.bytes))
             }

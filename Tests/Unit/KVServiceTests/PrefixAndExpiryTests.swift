@@ -8,6 +8,7 @@ import Testing
 
 @Suite struct PrefixAndExpiryTests {
     private let written = Outcome.written(version(9), acks: 2, required: 2, value: nil)
+    private let unknown = Outcome.unknown(acked: 1, required: 2)
 
     private func delete(
         _ fixture: Fixture, timeout: Int = 60_000
@@ -30,11 +31,26 @@ import Testing
         #expect(progress.count == 0 && progress.isComplete)
     }
 
-    @Test func `an unknown outcome is reported and not retried`() async throws {
-        let unknown = Outcome.unknown(acked: 1, required: 2)
-        let fixture = Fixture(.init(outcomes: [unknown, written], records: [key("a"): record(), key("b"): record()]))
+    @Test(arguments: [false, true])
+    func `an unknown outcome is settled with the listed version`(tookEffect: Bool) async throws {
+        let outcomes = [unknown, .rejected(.full), tookEffect ? .conditionFailed(current: nil) : written]
+        let fixture = Fixture(.init(outcomes: outcomes, records: [key("a"): record()]))
+        let (progress, failure) = try await delete(fixture)
+        #expect(progress.count == 1 && progress.isComplete && failure == nil)
+        #expect(fixture.operations == Array(repeating: .delete(key("a"), .version([version(1)])), count: 3))
+    }
+
+    @Test func `an unknown outcome without a version is reported and not retried`() async throws {
+        let outcomes = [.conditionFailed(current: version(2)), unknown, written]
+        let fixture = Fixture(.init(outcomes: outcomes, records: [key("a"): record()]))
         let (progress, failure) = try await delete(fixture)
         #expect(failure == unknown && !progress.isComplete && fixture.operations.count == 2)
+    }
+
+    @Test func `a later rejection does not hide an unknown outcome`() async throws {
+        let fixture = Fixture(.init(outcomes: [unknown, .rejected(.full)], records: [key("a"): record()]))
+        let (progress, failure) = try await delete(fixture, timeout: 2_000)
+        #expect(failure == unknown && progress.after == nil && !progress.isComplete)
     }
 
     @Test func `the cursor does not advance past a key that was not deleted`() async throws {
