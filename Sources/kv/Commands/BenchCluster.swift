@@ -43,8 +43,9 @@ struct BenchCluster: AsyncParsableCommand {
     @Option(help: ArgumentHelp("The value size, such as 100 or 4KiB.", valueName: "size"))
     var valueBytes = ByteSize(bytes: 100)
     @Option(help: "Send this many operations per second in total, on a fixed schedule.") var rate: Int?
-    @Option(help: .duration("The length of the warm-up.")) var warmUp = DurationArgument<Seconds>(seconds: 3)
-    @Option(help: .duration("The length of the measurement.")) var duration =
+    @Option(help: .duration("The length of the warm-up, in whole seconds.")) var warmUp = DurationArgument<Seconds>(
+        seconds: 3)
+    @Option(help: .duration("The length of the measurement, in whole seconds.")) var duration =
         DurationArgument<Seconds>(seconds: 10)
     @Option(help: ArgumentHelp("The request timeout, such as 10s.", valueName: "duration"))
     var timeout = DurationArgument<Milliseconds>(seconds: 20)
