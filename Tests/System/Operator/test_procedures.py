@@ -195,7 +195,7 @@ class PlanTests(Case):
         self.machines.strike([Failure("worker1", WIPE, NOW, True), Failure("worker2", STOP, NEVER, False)])
         health = self.await_status("worker3", lambda h: "active" not in h and "back worker2" in str(h.get("advice")))
         for step in health["advice"][:-1]:
-            self.assertIn("if it runs with its data. If it is stopped", step["text"])
+            self.assertIn("with its data, repair its network. If it is stopped", step["text"])
         self.assertEqual(health["advice"][-1]["commands"], [{"run": "kv recover"}])
 
     def test_an_operator_who_knows_of_a_rollback_rejects_the_assumption(self):

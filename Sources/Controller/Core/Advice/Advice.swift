@@ -30,12 +30,12 @@ package struct Advice {
         let startInstruction: String =
             launch != nil && launch?.arguments == nil ? "start its program" : "start it as usual"
         // In standby mode (while no controller is active), a running node that was wiped counts as down even if its
-        // network works. Repairing the network would not help it, so the text says "runs with its data". A later step
-        // covers such a node.
-        let runningPhrase: String = view.settings.mode == .standby ? "runs with its data" : "runs"
+        // network works. Repairing the network would not help it, so the text says "with its data". A later step covers
+        // such a node.
+        let runningPhrase: String = view.settings.mode == .standby ? "is running with its data" : "is running"
         guard !view.joinedByInvitation(node) else {
             let text =
-                "To bring back \(name), repair its network if it \(runningPhrase). If it is stopped and has its data, \(startInstruction)"
+                "If \(name) \(runningPhrase), repair its network. If it is stopped and has its data, \(startInstruction)"
             return [AdviceDocument(when: .hasDirectory, [name], text, startCommands(node))]
         }
         // Only the first configured node creates a cluster, but it does so as soon as the other configured nodes send
@@ -45,7 +45,7 @@ package struct Advice {
             map.system != nil
             && (launch?.mayCreateCluster != false || map.nodes.contains(where: view.joinedByInvitation))
         let text: String =
-            "To bring back \(name), repair its network if it \(runningPhrase). If it is stopped, "
+            "If \(name) \(runningPhrase), repair its network. If it is stopped, "
             + (mayHelpCreateCluster ? "first mark its directory, so that it cannot create a cluster, and then " : "")
             + startInstruction
             + Self.directoryNote(for: node)
