@@ -231,6 +231,32 @@ def test_counts_can_be_stopped(page):
     page.see(".count", "2 keys")
 
 
+def test_counts_resume_after_an_error(page):
+    page.put_all(page.prefix + name for name in ("a/1", "a/2"))
+    page.open()
+    page.browser.run("""{
+        const fetchNow = window.fetchNow = fetch;
+        const failed = () => Promise.reject(new TypeError());
+        window.fetch = (url, init) => (String(url).includes("/count") ? failed() : fetchNow(url, init));
+    }""")
+    page.go("#/keys/" + page.prefix)
+    page.see("#total", "Cannot count")
+    page.browser.run("void (window.fetch = window.fetchNow)")
+    page.see(".count", "2 keys")
+
+
+def test_the_selection_stays_with_an_edit_that_is_kept(page):
+    edited, other = (page.prefix + name for name in "ab")
+    page.put_all((edited, other))
+    page.open_key(edited)
+    page.click("#edit")
+    page.fill("value", "unsaved")
+    for answer, selected in (("#dialog-cancel", "a"), ("#dialog-confirm", "b")):
+        page.click(row(other) + " a")
+        page.answer_dialog(answer)
+        page.see(".tree [aria-selected=true] a", selected)
+
+
 def test_several_keys_are_deleted_and_restored_unless_they_change(page):
     keys = [page.prefix + name for name in "abcd"]
     page.put_all(keys)

@@ -100,6 +100,20 @@ def test_an_outage_has_its_start_length_and_share_whatever_its_message(page):
     assert line["parts"] == ["16 partitions without writes for 35 s", "25% of the keys"], line
 
 
+def test_an_outage_from_before_a_detected_failure_has_its_own_line(page):
+    outage = {"code": "no_quorum", "partitions": 16, "started_at": 1772359200000}
+    events = [
+        (19, "failure_detected", {"node": "worker3"}),
+        (19, "alarm_raised", outage),
+        (19, "alarm_cleared", outage | {"duration_ms": 13_000}),
+    ]
+    made = [{"id": at, "kind": kind, "time": f"2026-03-01T10:00:{at:02}Z"} | more for at, kind, more in events]
+    page.open()
+    failure, earlier = page.browser.run(f"import('./incidents.js').then((m) => m.incidents({json.dumps(made)}))")
+    assert (failure["title"], failure["parts"]) == ("worker3 found down", ["still down"]), failure
+    assert (earlier["day"], earlier["parts"]) == ("2026-03-01T10:00:00.000Z", ["16 partitions unavailable for 13 s"])
+
+
 def test_the_policy_and_what_it_survives_are_shown(page):
     page.open()
     page.see(".policy", "1 node failure")

@@ -17,6 +17,9 @@ def check_internal_records(page, redis):
     assert page.text("#total") == "3 keys in total."
     assert page.texts(".keys tbody a") == ["{jobs}0/"]
     page.see("#views", "Redis")
+    page.open("#/usage/" + quote("{"))
+    page.see("#usage-status", "for one replica")
+    assert page.text("#usage-status").startswith("3 keys with")
     page.open("#/all/")
     page.see("#shown", "Showing 3 keys.")
     for prefix, reason in (("{jobs}!p/", "internal records"), ("{jobs}0/", "large Redis"), ("{", "Delete that first")):

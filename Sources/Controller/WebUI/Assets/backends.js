@@ -30,7 +30,7 @@ const measurements = [
     kind: "space",
     title: "Disk space",
     note: "Free pages and SQLite’s log are reusable (outlined).",
-    columns: ["Live", "Reusable", "Per key"],
+    columns: ["Live", "Reusable", "Per record"],
     bars: (node) => [liveBytes(node), node.bytes_reusable ?? 0],
     texts: (node) => [
       bytes(liveBytes(node)),

@@ -77,7 +77,7 @@ export async function deleteKeys(place, keys, signal, onChanged) {
     const records = await readAll(keys, signal);
     if (!records.length) return showNotice(place, { tone: "idle", title: "These keys no longer exist" });
     const names = el("pre", { className: "value command", tabIndex: 0 }, records.map(({ key }) => visible(key)).join("\n"));
-    const note = el("p", { className: "quiet" }, "You can undo this until you leave the Keys view.");
+    const note = el("p", { className: "quiet" }, "You can undo this until your next delete, or until you leave the Keys view.");
     if (!(await question({ title: `Delete ${plural(records.length, "key")}?`, action: "Delete", content: [names, note] }))) return;
     showNotice(place, { tone: "idle", title: "Deleting…" });
     const result = await applyToEach(records, ({ key, version }) => remove(key, version));

@@ -60,6 +60,12 @@ export class Counts {
     this.#run();
   }
 
+  /** Continues after an error. */
+  retry() {
+    this.error = null;
+    this.#run();
+  }
+
   reset() {
     [this.#limit, this.error] = [automaticLimit, null];
     for (const prefix of this.#tallies.keys()) this.#tallies.set(prefix, newTally(null));

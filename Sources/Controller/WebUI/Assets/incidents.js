@@ -4,6 +4,7 @@ import { clock, lasting, list, plural } from "./format.js";
 
 /** What follows within this many milliseconds belongs together. */
 const together = 15_000;
+const sameMoment = 1_000;
 const at = (event) => Date.parse(event.time);
 const since = (incident, time) => lasting(time - incident.startsAt);
 
@@ -43,7 +44,7 @@ const tell = {
     const gone = nodes.filter((name) => !back.has(name));
     const outage = outageOf(incident);
     return [
-      `${list(nodes)} went down`,
+      `${list(nodes)} ${incident.isFoundLate ? "found" : "went"} down`,
       ...(outage.length ? outage : [held && `${plural(held, "replica")} affected`]),
       repairOf(incident),
       incident.events.some(({ kind }) => kind === "node_replaced") && "replaced by an empty node",
@@ -118,7 +119,12 @@ const joins = {
       nodes.sort();
       incident.held += event.partitions ?? 0;
     } else if (event.code === "no_quorum") {
-      return event.kind === "alarm_raised" ? back.size < nodes.length : hasOpenOutage(incident);
+      if (event.kind !== "alarm_raised") return hasOpenOutage(incident);
+      if (back.size === nodes.length) return false;
+      // No controller saw the start of an earlier outage, so it knows neither its cause nor when these nodes failed.
+      const isEarlier = event.started_at < incident.startsAt - sameMoment;
+      incident.isFoundLate ||= isEarlier;
+      return !isEarlier;
     } else if (event.code === "mass_failure") {
       return back.size < nodes.length || at(event) - Math.max(...back.values()) <= together;
     } else if (returns.test(event.kind)) {

@@ -2,7 +2,7 @@
 
 import { button, el, link, panel, setText } from "./dom.js";
 import { bytes, clock, number, plural, visible } from "./format.js";
-import { pagesOf } from "./internals.js";
+import { pagesOf, withoutInternalRecords } from "./internals.js";
 import { cluster } from "./live.js";
 import { showProblem } from "./notice.js";
 import { toFolder, toKey, toUsage } from "./route.js";
@@ -26,17 +26,18 @@ function keep(largest, item) {
   return [...largest, item].sort((left, right) => right.size - left.size).slice(0, shownRows);
 }
 
-/** @param {Measurement} found @param {string} prefix @param {{key: string, size: number}} entry */
-function add(found, prefix, { key, size }) {
+/** An internal record of Redis takes space, but counts as no key, as under Keys.
+ * @param {Measurement} found @param {string} prefix @param {{key: string, size: number}} entry @param {boolean} isKey */
+function add(found, prefix, { key, size }, isKey) {
   const total = encoder.encode(key).length + size;
-  found.keys += 1;
+  found.keys += Number(isKey);
   found.size += total;
-  found.values = keep(found.values, { key, size });
+  if (isKey) found.values = keep(found.values, { key, size });
   const end = key.slice(prefix.length).search(/[/:}]/);
   if (end < 0) return;
   const name = key.slice(0, prefix.length + end + 1);
   if (found.open?.name !== name) Object.assign(found, { groups: keep(found.groups, found.open), open: { name, keys: 0, size: 0 } });
-  found.open.keys += 1;
+  found.open.keys += Number(isKey);
   found.open.size += total;
 }
 
@@ -44,7 +45,7 @@ function add(found, prefix, { key, size }) {
 function groupRows(found) {
   const groups = keep(found.groups, found.open);
   const rest = (field) => groups.reduce((left, group) => left - group[field], found[field]);
-  const others = groups.length && rest("keys") ? [{ note: "other keys", keys: rest("keys"), size: rest("size") }] : [];
+  const others = groups.length && rest("size") ? [{ note: "other keys", keys: rest("keys"), size: rest("size") }] : [];
   return [...groups, ...others].map(({ name = "", note, keys, size }) => (
     { name: visible(name), note, href: name && toUsage(name), share: size / found.size, cells: [number(keys), bytes(size)] }
   ));
@@ -109,10 +110,11 @@ export function largest(name, signal) {
     render();
     try {
       for await (const page of pagesOf({ prefix, limit: 1000, preview: 1, cursor: found.cursor }, ended)) {
+        const keys = new Set((await withoutInternalRecords(page, prefix, ended)).keys);
         ended.throwIfAborted();
         // Nodes of 0.6.0 return partial pages instead of failing.
         if (page.incomplete.length) throw { title: "Stopped, because partitions are unavailable", detail: "Continue later." };
-        for (const entry of page.keys) add(found, prefix, entry);
+        for (const entry of page.keys) add(found, prefix, entry, keys.has(entry));
         Object.assign(found, { cursor: page.next_cursor, doneAt: page.next_cursor ? 0 : Date.now() });
         render();
       }

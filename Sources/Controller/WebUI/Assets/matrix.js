@@ -86,7 +86,7 @@ export function matrix({ only = null, signal }) {
         const [, state, picture, keys] = row.children;
         setData(row, "away", away.has(node.name));
         setText(state, stateOf(node) === "up" ? (activityOf(node) ?? backendOf(node)) : words(stateOf(node)));
-        setText(keys, node.state === "down" || node.last_heartbeat_ms_ago === null ? "–" : `${short(node.keys)} ${node.keys === 1 ? "key" : "keys"}`);
+        setText(keys, node.state === "down" || node.last_heartbeat_ms_ago === null ? "–" : `${short(node.keys)} ${node.keys === 1 ? "record" : "records"}`);
         if (columns)
           drawRow(
             picture,

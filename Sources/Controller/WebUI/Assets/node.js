@@ -122,7 +122,7 @@ export function show(place, { name, signal }) {
     const hasReported = node.last_heartbeat_ms_ago !== null && (node.bytes_on_disk > 0 || node.state !== "down");
     figures.replaceChildren(
       facts([
-        [`Keys${age}`, hasReported ? keysOf(node) : null],
+        [`Records${age}`, hasReported ? keysOf(node) : null],
         [`On disk${age}`, hasReported ? bytes(node.bytes_on_disk) : null],
         ["Reusable", node.bytes_reusable ? bytes(node.bytes_reusable) : null],
         ["Reserved", node.bytes_reserved ? bytes(node.bytes_reserved) : null],

@@ -16,12 +16,19 @@ const spark = { width: 72, height: 18 };
 const last = (values) => values?.findLast((value) => value !== null);
 const rate = (values) => (last(values) === undefined ? "" : `${short(last(values))}/s`);
 
+/** From the newest sample only, as on the overview. A sample without requests has no latency. */
+function latency({ writes = [], write_ms = [], read_ms = [] }) {
+  const newest = writes.findLastIndex((value) => value !== null);
+  const values = [write_ms[newest], read_ms[newest]].filter(Number.isFinite);
+  return values.length ? lasting(Math.max(...values)) : "";
+}
+
 /** Title, text of a node and its traffic, and whether it is a number. */
 const columns = [
   ["State", (node) => (stateOf(node) === "drained" ? "drained: safe to stop" : words(stateOf(node)))],
   ["Backend", (node) => backendOf(node) || "–"],
   ["Zone", (node) => node.zone],
-  ["Keys", (node) => (node.state === "down" ? "–" : keysOf(node)), true],
+  ["Records", (node) => (node.state === "down" ? "–" : keysOf(node)), true],
   ["Replicas", (node) => number(node.replicas), true],
   ["Leaders", (node) => number(node.leading), true],
   ["On disk", (node) => (node.state === "down" ? "–" : bytes(node.bytes_on_disk)), true],
@@ -32,12 +39,7 @@ const columns = [
   ],
   ["Reads", (_, traffic) => rate(traffic.reads), true],
   ["Writes", (_, traffic) => rate(traffic.writes), true],
-  [
-    "p99",
-    (_, traffic) =>
-      last(traffic.write_ms) === undefined ? "" : lasting(Math.max(last(traffic.write_ms), last(traffic.read_ms) ?? 0)),
-    true,
-  ],
+  ["p99", (_, traffic) => latency(traffic), true],
 ];
 const nameOf = (title) => title.toLowerCase().replace(/[^a-z0-9]+/g, "-");
 

@@ -171,6 +171,7 @@ export class Tree {
       onNames: () => this.counts.repeatAbove(directory.prefix),
       onState: (error) => {
         this.followError = error;
+        if (!error) this.counts.retry();
         this.onChange();
       },
     });

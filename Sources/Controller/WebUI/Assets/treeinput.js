@@ -1,6 +1,7 @@
 // The mouse and the keyboard in the key tree.
 
 import { toFolder, toKey } from "./route.js";
+import { hasUnsavedChanges } from "./unsaved.js";
 
 /** @typedef {import("./tree.js").Tree} Tree @typedef {import("./tree.js").Row} Row */
 
@@ -34,7 +35,11 @@ function click(tree, event) {
   if (target.closest(".enter")) return enter(tree, row);
   const from = shiftKey && tree.selectedIndex >= 0 ? tree.selectedIndex : index;
   if (target.closest("input") || shiftKey) check(tree, from, index, !tree.checked.has(row.entry?.key));
-  else activate(row);
+  else {
+    activate(row);
+    // The user may keep editing. If the key opens instead, that selects it.
+    if (row.kind === "key" && hasUnsavedChanges()) return;
+  }
   tree.select(row, true);
 }
 
