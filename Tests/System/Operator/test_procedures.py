@@ -193,7 +193,7 @@ class PlanTests(Case):
     def test_a_production_cluster_gives_no_step_twice_for_a_wiped_node(self):
         self.start(allows_bootstrap=False)
         self.machines.strike([Failure("worker1", WIPE, NOW, True), Failure("worker2", STOP, NEVER, False)])
-        health = self.await_status("worker3", lambda h: "active" not in h and "back worker2" in str(h.get("advice")))
+        health = self.await_status("worker3", lambda h: "active" not in h and "If worker2" in str(h.get("advice")))
         for step in health["advice"][:-1]:
             self.assertIn("with its data, repair its network. If it is stopped", step["text"])
         self.assertEqual(health["advice"][-1]["commands"], [{"run": "kv recover"}])
