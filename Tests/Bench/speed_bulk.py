@@ -148,6 +148,12 @@ class Turn:
                 yield "restore", self.timed(cluster, "restore")
 
 
+def write_records(given: argparse.Namespace, folder: str) -> None:
+    with open(f"{folder}/records.jsonl", "w") as file:
+        for number in range(given.bulk_keys):
+            print(json.dumps({"key": key(number), "value": random_value(given.value_bytes)}), file=file)
+
+
 def measure(given: argparse.Namespace, folder: str, cases: list[Case]) -> Rounds:
     def turn(system: str) -> dict[Case, Result]:
         found, rows = {}, [case.row for case in cases if case.system == system]
@@ -157,8 +163,6 @@ def measure(given: argparse.Namespace, folder: str, cases: list[Case]) -> Rounds
                 found[Case(row, system)] = result
         return found
 
-    with open(f"{folder}/records.jsonl", "w") as file:
-        for number in range(given.bulk_keys):
-            print(json.dumps({"key": key(number), "value": random_value(given.value_bytes)}), file=file)
+    write_records(given, folder)
     rounds = alternate(systems_of(cases), given.rounds, turn)
     return [{case: found[case.system][case] for case in cases} for found in rounds]

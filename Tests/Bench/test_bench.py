@@ -179,6 +179,7 @@ COMMANDS = {
     "speed --baseline /bin/sh --systems baseline --seconds 0.5": {"systems": ["baseline"], "seconds": 0.5},
     "redis-failover --setups redis kv-local --faults kill": {"setups": ["redis", "kv-local"], "faults": ["kill"]},
     "idle a b --warm-up 8": {"binaries": ["a", "b"], "warm_up": 8, "nodes": 50},
+    "bystander --value-bytes 4096": {"scenario": "bystander", "value_bytes": 4_096, "bulk_keys": 300_000},
     "controller --rounds 2": {"rounds": 2, "partitions": 64},
     "memory --keys 10000000": {"keys": 10_000_000, "backend": "lmdb"},
     "growth --nodes 3 6": {"nodes": [3, 6]},

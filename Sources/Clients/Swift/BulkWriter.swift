@@ -46,7 +46,6 @@ private struct BulkWriter: Sendable {
     private static let maximumSlotRanges: Int = 64
     /// Fewer writes than this do not pay for a request of their own, so a node forwards them to their leader.
     private static let writesPerSlotRange: Int = 32
-    private static let concurrentBatches: Int = 8
     private static let concurrentSingleWrites: Int = 8
 
     let store: StoreClient
@@ -54,7 +53,7 @@ private struct BulkWriter: Sendable {
 
     func run() async -> [ConditionalWrite.Result] {
         var results = [ConditionalWrite.Result](repeating: .notSent, count: writes.count)
-        for (index, result) in await send(makeBatches(), concurrency: Self.concurrentBatches) {
+        for (index, result) in await send(makeBatches(), concurrency: { store.bulkPace.concurrency() }) {
             results[index] = result
         }
         return results
@@ -83,18 +82,21 @@ private struct BulkWriter: Sendable {
     }
 
     /// Stops at a failure that may be the cluster's, because each further batch could wait for the whole timeout.
-    private func send(_ batches: [[Int]], concurrency: Int) async -> Results {
+    private func send(_ batches: [[Int]], concurrency: () -> Int) async -> Results {
         await withTaskGroup(of: Results.self) { group in
-            var (results, remaining): (Results, ArraySlice<[Int]>) = ([], batches.dropFirst(concurrency))
-            for batch in batches.prefix(concurrency) { group.addTask { await send(batch) } }
-            for await finished in group {
+            var (results, remaining, inFlightCount): (Results, ArraySlice<[Int]>, Int) = ([], batches[...], 0)
+            while true {
+                while inFlightCount < concurrency(), let batch = remaining.popFirst() {
+                    inFlightCount += 1
+                    group.addTask { await send(batch) }
+                }
+                guard let finished = await group.next() else { return results }
+                inFlightCount -= 1
                 results += finished
                 for case (_, .failed(let error)) in finished where error.kind != .conflict && error.kind != .invalid {
                     remaining = []
                 }
-                if let batch = remaining.popFirst() { group.addTask { await send(batch) } }
             }
-            return results
         }
     }
 
@@ -115,7 +117,7 @@ private struct BulkWriter: Sendable {
             guard error.kind == .invalid || error.status == 403, batch.count > 1 else {
                 return batch.map { ($0, .failed(error)) }
             }
-            return await send(batch.map { [$0] }, concurrency: Self.concurrentSingleWrites)
+            return await send(batch.map { [$0] }, concurrency: { Self.concurrentSingleWrites })
         }
     }
 
@@ -142,6 +144,7 @@ private struct BulkWriter: Sendable {
             headers: [("content-type", Reply.jsonMediaType)], body: encode(batch))
         request.routingKey = writes[batch[0]].key
         let response: ServerResponse = try await store.send(request)
+        store.bulkPace.record(response)
         let parsed: [StreamedResult] = response.body.withUnsafeBytes(StreamedResult.parseResults) ?? []
         let results: Results = zip(batch, parsed).compactMap { index, result in
             result.result(of: writes[index]).map { (index, $0) }

@@ -27,6 +27,7 @@ public struct StoreClient: Sendable {
 
     let connection: any StoreConnection
     private(set) var updateSerializer = UpdateSerializer()
+    private(set) var bulkPace = BulkPace()
     package var log = ClientLog()
 
     /// Creates a client without connecting. The first call requests the cluster map from all addresses.
@@ -91,6 +92,7 @@ public struct StoreClient: Sendable {
     func replacing(_ connection: some StoreConnection) -> StoreClient {
         var client = StoreClient(connection)
         client.updateSerializer = updateSerializer
+        client.bulkPace = bulkPace
         client.log = log
         return client
     }

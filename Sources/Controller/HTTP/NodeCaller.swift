@@ -156,7 +156,7 @@ struct NodeCaller: Sendable {
 
     private static let forwardedHeaders: [HTTPField.Name] = [
         .contentType, .contentDisposition, .eTag, .allow, .retryAfter, .wwwAuthenticate, .kvServedBy, .kvLeader,
-        .kvExpiresAt, .vary, .date,
+        .kvExpiresAt, .kvBusy, .vary, .date,
     ]
 }
 

@@ -8,6 +8,8 @@ extension HTTPField.Name {
     package static let kvLeader = literal("KV-Leader")
     /// When a raw value expires, in milliseconds since 1970.
     package static let kvExpiresAt = literal("KV-Expires-At")
+    /// Asks a bulk client to send one request at a time, because the node also serves other clients.
+    package static let kvBusy = literal("KV-Busy")
     /// The ID of the cluster that a request is intended for.
     static let kvClusterID = literal("KV-Cluster-ID")
     /// Marks a request that may write the internal records of Redis databases.
@@ -29,6 +31,7 @@ extension HTTPField {
     package static let attachment = HTTPField(name: .contentDisposition, value: "attachment")
     package static let eventStream = HTTPField(name: .contentType, value: "text/event-stream; charset=utf-8")
     package static let prometheus = HTTPField(name: .contentType, value: "text/plain; version=0.0.4; charset=utf-8")
+    package static let busy = HTTPField(name: .kvBusy, value: "true")
     package static let connectionClose = HTTPField(name: .connection, value: "close")
     /// For responses that a 304 does not prove to be unchanged in every byte, so that a cache must not reuse them.
     package static let noStore = HTTPField(name: .cacheControl, value: "no-store")

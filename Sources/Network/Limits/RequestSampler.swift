@@ -48,6 +48,8 @@ package final class RequestSampler: Sendable {
     /// At least one in this many operations reads the clock, so that the stride falls soon after a burst.
     private static let maximumUncheckedStride: UInt64 = 16
 
+    package let interactiveLoad: InteractiveLoad
+
     private let now: @Sendable () -> UInt64
     private let operationCount = Atomic<UInt64>(0)
     /// A ticket with one of these bits is certainly not kept.
@@ -55,7 +57,10 @@ package final class RequestSampler: Sendable {
     private let seconds = Mutex([Second](repeating: Second(), count: windowSeconds + 1))
 
     /// - Parameter now: a monotonic clock, in milliseconds.
-    package init(now: @escaping @Sendable () -> UInt64 = { Clocks.monotonicMilliseconds() }) { self.now = now }
+    package init(now: @escaping @Sendable () -> UInt64 = { Clocks.monotonicMilliseconds() }) {
+        self.now = now
+        interactiveLoad = InteractiveLoad(now: now)
+    }
 
     /// Counts an operation. `sample` is evaluated only if the operation is kept.
     package func record(_ sample: @autoclosure () -> Sample) {

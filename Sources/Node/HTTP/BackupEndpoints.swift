@@ -51,9 +51,9 @@ struct BackupEndpoints {
         let bytes = try BackupPage.encode(
             state, cursor: reply.next.map { "\($0.scan)-\($0.offset)" }, counter: reply.next?.scan.ballot.counter,
             cut: reply.cut, records: reply.records)
-        return Response(
-            status: .ok, headers: [.contentType: "application/octet-stream"],
-            body: .inPieces(ByteBuffer(bytes: bytes)))
+        var headers: HTTPFields = [.contentType: "application/octet-stream"]
+        if service.isBusy { headers.append(.busy) }
+        return Response(status: .ok, headers: headers, body: .inPieces(ByteBuffer(bytes: bytes)))
     }
 
     /// `POST /backup/cut` takes a cut across the partitions of a backup.

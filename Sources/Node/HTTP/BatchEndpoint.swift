@@ -84,7 +84,8 @@ struct BatchEndpoint: FastPath {
                 switch startResult {
                 case .success(let run) where options.isStreamed:
                     response.stream(run, on: loop) { completion(.success($0)) }
-                case .success(let run): response.collect(run) { completion(.success($0)) }
+                case .success(let run):
+                    response.collect(run, fields: service.isBusy ? [.busy] : []) { completion(.success($0)) }
                 case .failure(let error): completion(.failure(Problem(error)))
                 }
             }

@@ -17,8 +17,8 @@ struct BatchResponse: Sendable {
     let lease: MemoryLease
 
     /// Responds with one document that has all results, in request order.
-    func collect(_ run: BatchRun, completion: @escaping @Sendable (PreparedResponse) -> Void) {
-        encodeNextResults(of: run, isStreamed: false) { body, _ in completion(makeResponse(body, .json)) }
+    func collect(_ run: BatchRun, fields: [HTTPField], completion: @escaping @Sendable (PreparedResponse) -> Void) {
+        encodeNextResults(of: run, isStreamed: false) { body, _ in completion(makeResponse(body, .json, fields)) }
     }
 
     /// Responds with JSON lines. Each line holds the results that have arrived since the previous line.
@@ -26,9 +26,8 @@ struct BatchResponse: Sendable {
         let timer: Scheduled<Void> = loop.scheduleTask(in: Self.coalescingDelay) { run.stopHoldingResults() }
         encodeNextResults(of: run, isStreamed: true) { line, isLast in
             timer.cancel()
-            var response: PreparedResponse = makeResponse(line, .jsonLines)
+            var response: PreparedResponse = makeResponse(line, .jsonLines, isLast ? [] : HTTPField.noProxyBuffering)
             if !isLast {
-                response.fields = HTTPField.noProxyBuffering
                 response.nextPart = {
                     await withCheckedContinuation { continuation in
                         encodeNextResults(of: run, isStreamed: true) { continuation.resume(returning: ($0, $1)) }
@@ -39,8 +38,10 @@ struct BatchResponse: Sendable {
         }
     }
 
-    private func makeResponse(_ body: [UInt8], _ type: PreparedResponse.ContentType) -> PreparedResponse {
-        var response = PreparedResponse(.ok, contentType: type, body: body)
+    private func makeResponse(_ body: [UInt8], _ type: PreparedResponse.ContentType, _ fields: [HTTPField])
+        -> PreparedResponse
+    {
+        var response = PreparedResponse(.ok, contentType: type, fields: fields, body: body)
         lease.forceResize(to: body.count)
         response.lease = lease
         return response

@@ -61,6 +61,9 @@ public final class KeyService: Sendable {
     /// The cluster's time, in milliseconds since 1970.
     package var clusterTime: UInt64 { node.clusterTime }
 
+    /// Whether bulk work should yield to this node's other clients.
+    package var isBusy: Bool { rules.sampler.interactiveLoad.isBusy }
+
     func expiry(afterMilliseconds ttl: UInt64) -> UInt64 { node.expiry(afterMilliseconds: ttl) }
 
     /// The node's status, including the front ends' metrics. It needs no grant, because readiness probes have none.
@@ -208,6 +211,8 @@ public final class KeyService: Sendable {
                     operations, isOrdered: isOrdered, timeout: timeout, as: checked, lease: lease, onStart: onStart)
             }
         }
+        // The client libraries combine their callers' single requests into unordered batches.
+        if !isOrdered { rules.sampler.interactiveLoad.record() }
         // Reserve memory for the results first, because once a write has run, its result cannot be replaced by a
         // rejection.
         guard lease.reserveMore(operations.reduce(0) { $0 + ($1.key?.bytes.count ?? 0) + 128 }) else {
@@ -297,7 +302,9 @@ public final class KeyService: Sendable {
     ) async throws(ServiceError) -> (PrefixProgress, failure: Outcome?) {
         try rules.check(prefix: prefix, isWrite: action != .count, timeout: timeout, grant)
         if action != .count { try await rules.internalRecords.checkDelete(prefix: prefix, timeout: timeout, grant) }
-        let scan = PrefixScan(node: node, prefix: prefix, range: range, timeout: timeout, admittedBy: prefixScans)
+        let scan = PrefixScan(
+            node: node, prefix: prefix, range: range, timeout: timeout, admittedBy: prefixScans,
+            yieldingTo: rules.sampler.interactiveLoad)
         try await prefixScans.enter(as: grant)
         defer { prefixScans.leave(as: grant) }
         let start = PrefixProgress(after: after, pass: pass, partition: partition)

@@ -1,3 +1,4 @@
+internal import KVLimits
 internal import KVNode
 internal import KVOperations
 package import KVProtocols
@@ -38,6 +39,8 @@ struct PrefixScan: Sendable {
 
     /// The approximate limit on deletes in flight, for all scans together. A scan computes its share once per page.
     private static let concurrency = 256
+    /// The same limit while the node serves other clients.
+    private static let yieldingConcurrency: Int = 32
     /// A partition replicates and syncs its deletes together, so it should get many of them at a time.
     private static let pagesPerDelete: Int = 4
     /// The number of large partitions that a count reads at a time.
@@ -50,6 +53,7 @@ struct PrefixScan: Sendable {
     /// The queue that admits all prefix scans. The running scans divide `concurrency` among themselves, so that
     /// together they leave most of the `max_inflight` limit to other clients.
     private let scanQueue: ReadQueue
+    private let otherClients: InteractiveLoad
     /// The time after which no further page is requested. It is well before `deadline`, because clients stop waiting
     /// for a read long before the timeout that they sent with it.
     private let pageCutoff: ContinuousClock.Instant
@@ -60,11 +64,15 @@ struct PrefixScan: Sendable {
 
     /// Creates a scan whose timeout starts now.
     /// - Parameter timeout: in milliseconds.
-    init(node: any NodeService, prefix: [UInt8], range: KeyRange, timeout: Int, admittedBy scanQueue: ReadQueue) {
+    init(
+        node: any NodeService, prefix: [UInt8], range: KeyRange, timeout: Int, admittedBy scanQueue: ReadQueue,
+        yieldingTo otherClients: InteractiveLoad
+    ) {
         let (now, limit) = (ContinuousClock.now, Duration.milliseconds(timeout))
         self.node = node
         self.prefix = prefix
         self.scanQueue = scanQueue
+        self.otherClients = otherClients
         self.range = range
         pageCutoff = now + limit / 5
         deleteCutoff = now + limit / 2
@@ -224,7 +232,8 @@ struct PrefixScan: Sendable {
     /// Deletes the entries, advances `progress.after` over those before the first failed delete, and returns the most
     /// serious failure.
     private func delete(_ entries: [ListReply.Entry], _ progress: inout PrefixProgress) async -> Outcome? {
-        let concurrency = max(1, Self.concurrency / max(1, scanQueue.runningCount))
+        let limit: Int = otherClients.isBusy ? Self.yieldingConcurrency : Self.concurrency
+        let concurrency = max(1, limit / max(1, scanQueue.runningCount))
         var failure: Outcome?
         for delete in await delete(entries, concurrency: concurrency) {
             if delete.hasDeletedKey { progress.count += 1 }

@@ -44,6 +44,7 @@ final class RequestRules: Sendable {
         try authorize(operation, grant)
         try require(timeout, in: ServiceLimits.timeoutRange, "the timeout in milliseconds")
         try checkLimits(operation)
+        sampler.interactiveLoad.record()
     }
 
     func check(batch: [Operation], timeout: Int, _ grant: Grant) throws(ServiceError) {
@@ -92,6 +93,7 @@ final class RequestRules: Sendable {
                     + "\(ServiceLimits.maximumTransactionValueBytes)")
         }
         for operation in operations { try checkLimits(operation) }
+        sampler.interactiveLoad.record()
     }
 
     func check(prefix: [UInt8], isWrite: Bool, timeout: Int, _ grant: Grant) throws(ServiceError) {

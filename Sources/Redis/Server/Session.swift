@@ -90,7 +90,10 @@ final class Session {
             return reject(arguments, error)
         }
         activity.record(call)
-        if call.command.handler != nil { listener.metrics.sampler.record(sample(of: call)) }
+        if call.command.handler != nil {
+            listener.metrics.sampler.record(sample(of: call))
+            listener.metrics.sampler.interactiveLoad.record()
+        }
         do {
             if transaction.isOpen, let action = try handleInTransaction(call) { return action }
             return try run(call)

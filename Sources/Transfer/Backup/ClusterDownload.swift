@@ -23,7 +23,8 @@ struct ClusterDownload {
         let header: BackupPage.Header
         let records: [SnapshotRecord]
         let byteCount: Int
-        let duration: Duration
+        /// Whether the page arrived quickly, from a node without other clients.
+        let allowsConcurrency: Bool
     }
 
     private typealias Fetches = ThrowingTaskGroup<(partition: Int, Result<FetchedPage, TransferError>), any Error>
@@ -119,13 +120,16 @@ struct ClusterDownload {
         -> Result<FetchedPage, TransferError>
     {
         let start: ContinuousClock.Instant = .now
-        let body: [UInt8]
-        do { body = try await context.request(.get, "/backup/page", query).body } catch  where error.isTransient {
+        let response: ServerResponse
+        do { response = try await context.request(.get, "/backup/page", query) } catch {
+            guard error.isTransient else { throw error }
             return .failure(error)
         }
-        let (duration, page) = (start.duration(to: .now), try BackupPage(body))
+        let (duration, page) = (start.duration(to: .now), try BackupPage(response.body))
         return .success(
-            FetchedPage(header: page.header, records: try page.records(), byteCount: body.count, duration: duration))
+            FetchedPage(
+                header: page.header, records: try page.records(), byteCount: response.body.count,
+                allowsConcurrency: duration < quickPage && !response.isFromBusyNode))
     }
 
     private mutating func add(
@@ -136,7 +140,7 @@ struct ClusterDownload {
             (cause, concurrency) = (error.message, 1)
             return .unavailable
         }
-        concurrency = page.duration < Self.quickPage ? min(concurrency + 1, Self.maximumConcurrency) : 1
+        concurrency = page.allowsConcurrency ? min(concurrency + 1, Self.maximumConcurrency) : 1
         guard page.header.state == .more || page.header.state == .complete, let next = page.header.cursor else {
             context.noteRestart(
                 of: partition, page.header.state, discardedBytes: copiedBytes.removeValue(forKey: partition) ?? 0)

@@ -24,7 +24,7 @@ from harness.program import ROOT, is_optimized, say
 sys.path.append(f"{ROOT}/Tests/System/Nemesis")
 
 DEFAULT = "speed"
-NAMES = (DEFAULT, "redis-failover", "idle", "controller", "growth", "memory", "choice", "profile")
+NAMES = (DEFAULT, "bystander", "redis-failover", "idle", "controller", "growth", "memory", "choice", "profile")
 
 
 def module(name):

@@ -120,11 +120,14 @@ struct Fixture {
     let node: RecordingNode
     let service: KeyService
 
-    init(_ state: RecordingNode.State = .init(), responseBytes: Int = 1 << 30, redisValueBytes: Int = 0) {
+    init(
+        _ state: RecordingNode.State = .init(), responseBytes: Int = 1 << 30, redisValueBytes: Int = 0,
+        sampler: RequestSampler = RequestSampler()
+    ) {
         node = RecordingNode(state)
         service = KeyService(
-            node: node, maximumWatches: 1, maximumResponseBytes: responseBytes, maximumRedisValueLength: redisValueBytes
-        )
+            node: node, maximumWatches: 1, maximumResponseBytes: responseBytes,
+            maximumRedisValueLength: redisValueBytes, sampler: sampler)
     }
 
     var lease: MemoryLease { MemoryLease(service.responseBudget) }
