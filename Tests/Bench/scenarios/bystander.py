@@ -1,12 +1,14 @@
 """Measures how much bulk work slows down another client, and how long it takes beside that client.
 
-The client sends one put at a time to the node that the command uses, with pauses of 1 ms."""
+The client sends one put at a time to the node that the command uses, with pauses of 1 ms. Its usual p99 is
+measured just before each command, because the speed of a shared machine drifts."""
 
 import argparse
 import statistics
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import closing
+from typing import NamedTuple
 
 import options
 import report
@@ -18,7 +20,15 @@ from machine import BenchError
 from probe import Client, Probe
 from servers import Store
 
-IDLE_SECONDS = 5
+IDLE_SECONDS = 4
+# The client changes its own keys after the save, so the restore has to keep them.
+ROWS: dict[str, list[str]] = {"import": [], "save": [], "delete": [], "restore": ["--keep"]}
+
+
+class Run(NamedTuple):
+    idle_p99: float
+    p99: float
+    seconds: float
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -39,44 +49,37 @@ def puts(port: int) -> Iterator[tuple[bool, float]]:
                 time.sleep(0.001)
 
 
-def beside_client(store: Store, work: Callable[[], object]) -> tuple[float, float]:
-    """The client's p99 in milliseconds, and the duration of `work` in seconds."""
+def p99_milliseconds(client: Client, begin: float, end: float) -> float:
+    latencies: list[float] = [latency for moment, latency in client.successes if begin < moment < end]
+    return statistics.quantiles(latencies, n=100)[-1] * 1_000
+
+
+def run(given: argparse.Namespace, folder: str, store: Store, row: str) -> Run:
+    kv = [store.cluster.executable, "--url", store.cluster.url(store.members[0].name)]
     client = Client(puts(store.ports[0]))
     store.drain()
     with Probe(store, [client]) as probe:
-        time.sleep(1)
-        probe.inject(work)
+        time.sleep(IDLE_SECONDS)
+        probe.inject(lambda: output([*kv, *speed_bulk.COMMANDS[row][0], *ROWS[row]], cwd=folder))
         ended = time.monotonic()
     if client.failures:
         raise BenchError(f"{len(client.failures)} of the client's puts failed")
-    latencies = [latency for moment, latency in client.successes if probe.began < moment < ended]
-    return statistics.quantiles(latencies, n=100)[-1] * 1_000, ended - probe.began
-
-
-def measure_round(given: argparse.Namespace, folder: str) -> dict[str, tuple[float, float]]:
-    def run(row: str, *arguments: str) -> tuple[float, float]:
-        command = [store.cluster.executable, "--url", store.cluster.url(store.members[0].name), *arguments]
-        found = beside_client(store, lambda: output(command, cwd=folder))
-        expected = 0 if row == "delete" else given.bulk_keys
-        if (count := int(output([*command[:3], "count", speed_bulk.PREFIX]))) != expected:
-            raise BenchError(f"{count:,} keys instead of {expected:,} after the {row}")
-        return found
-
-    with Store(f"{folder}/kv", given.backend).running() as store:
-        found = {"idle": beside_client(store, lambda: time.sleep(IDLE_SECONDS))}
-        for row in ("import", "save", "delete"):
-            found[row] = run(row, *speed_bulk.COMMANDS[row][0])
-        # The client has changed its own keys since the save.
-        found["restore"] = run("restore", *speed_bulk.COMMANDS["restore"][0], "--keep")
-    return found
+    expected = 0 if row == "delete" else given.bulk_keys
+    if (count := int(output([*kv, "count", speed_bulk.PREFIX]))) != expected:
+        raise BenchError(f"{count:,} keys instead of {expected:,} after the {row}")
+    idle, beside = p99_milliseconds(client, 0, probe.began), p99_milliseconds(client, probe.began, ended)
+    return Run(idle, beside, ended - probe.began)
 
 
 def measure(given: argparse.Namespace, folder: str) -> None:
     speed_bulk.write_records(given, folder)
-    rounds = [measure_round(given, folder) for _ in range(given.rounds)]
+    runs: dict[str, list[Run]] = {row: [] for row in ROWS}
+    for _ in range(given.rounds):
+        with Store(f"{folder}/kv", given.backend).running() as store:
+            for row in ROWS:
+                runs[row].append(run(given, folder, store, row))
     rows = []
-    for row in rounds[0]:
-        p99s, seconds = zip(*(found[row] for found in rounds), strict=True)
-        ratios = report.ratios(p99s, [found["idle"][0] for found in rounds])
-        rows.append([row, report.spread(p99s), report.spread(ratios), report.spread(seconds)])
-    report.show(["beside", "p99 ms", "relative to idle", "seconds"], rows)
+    for row, found in runs.items():
+        idle, beside, seconds = zip(*found, strict=True)
+        rows.append([row, *map(report.spread, (idle, beside, report.ratios(beside, idle), seconds))])
+    report.show(["command", "p99 ms before", "p99 ms during", "ratio", "seconds"], rows)
