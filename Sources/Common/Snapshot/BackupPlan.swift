@@ -82,9 +82,13 @@ package struct BackupPlan<Cursor> {
     /// - Parameter isOutputFull: whether the output lags behind. Copying then waits, unless a node is short of memory.
     /// - Parameter inFlight: the partitions whose pages have been requested and not reported. Only other partitions'
     ///   pages are requested at the same time.
-    package func next(now: UInt64, isOutputFull: Bool = false, inFlight: Set<Int> = []) -> Step {
+    /// - Parameter isNodeBusy: whether the node has other clients. Pages are then requested one at a time, unless a
+    ///   node is short of memory, because a slower download could fail.
+    package func next(now: UInt64, isOutputFull: Bool = false, inFlight: Set<Int> = [], isNodeBusy: Bool = false)
+        -> Step
+    {
         let step: Step = step(now: now, isOutputFull: isOutputFull, skipping: inFlight)
-        if case .fetch = step { return step }
+        if case .fetch = step, !isNodeBusy || crowdedSince != nil { return step }
         return inFlight.isEmpty ? step : .receive
     }
 

@@ -169,6 +169,7 @@ public final class KeyService: Sendable {
     /// Reads this node's own replica, which may be stale. Returns `nil` if the key is absent, deleted or expired.
     package func readLocal(_ key: Key, as grant: Grant, lease: MemoryLease) async throws(ServiceError) -> Record? {
         try rules.authorize(key.bytes, grant)
+        rules.sampler.interactiveLoad.record()
         try await localReads.enter(as: grant)
         defer { localReads.leave(as: grant) }
         let record: Record?

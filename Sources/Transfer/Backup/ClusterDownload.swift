@@ -23,8 +23,8 @@ struct ClusterDownload {
         let header: BackupPage.Header
         let records: [SnapshotRecord]
         let byteCount: Int
-        /// Whether the page arrived quickly, from a node without other clients.
-        let allowsConcurrency: Bool
+        let duration: Duration
+        let isNodeBusy: Bool
     }
 
     private typealias Fetches = ThrowingTaskGroup<(partition: Int, Result<FetchedPage, TransferError>), any Error>
@@ -47,6 +47,7 @@ struct ClusterDownload {
     private let id = String(Int.random(in: 0...Int.max))
     private var recordCount = 0
     private var concurrency: Int = 1
+    private var isNodeBusy: Bool = false
     private var copiedBytes: [Int: Int] = [:]
     /// The last failure of a request that was then repeated.
     private var cause: String = ""
@@ -86,7 +87,8 @@ struct ClusterDownload {
         var inFlight: Set<Int> = []
         while true {
             try Task.checkCancellation()
-            switch plan.next(now: Clocks.monotonicMilliseconds(), isOutputFull: sink.isFull, inFlight: inFlight) {
+            let now: UInt64 = Clocks.monotonicMilliseconds()
+            switch plan.next(now: now, isOutputFull: sink.isFull, inFlight: inFlight, isNodeBusy: isNodeBusy) {
             case .fetch(let partition, let pass, let cursor) where inFlight.count < concurrency:
                 inFlight.insert(partition)
                 let query: TransferContext.Query =
@@ -129,7 +131,7 @@ struct ClusterDownload {
         return .success(
             FetchedPage(
                 header: page.header, records: try page.records(), byteCount: response.body.count,
-                allowsConcurrency: duration < quickPage && !response.isFromBusyNode))
+                duration: duration, isNodeBusy: response.isFromBusyNode))
     }
 
     private mutating func add(
@@ -140,7 +142,8 @@ struct ClusterDownload {
             (cause, concurrency) = (error.message, 1)
             return .unavailable
         }
-        concurrency = page.allowsConcurrency ? min(concurrency + 1, Self.maximumConcurrency) : 1
+        isNodeBusy = page.isNodeBusy
+        concurrency = page.duration < Self.quickPage ? min(concurrency + 1, Self.maximumConcurrency) : 1
         guard page.header.state == .more || page.header.state == .complete, let next = page.header.cursor else {
             context.noteRestart(
                 of: partition, page.header.state, discardedBytes: copiedBytes.removeValue(forKey: partition) ?? 0)

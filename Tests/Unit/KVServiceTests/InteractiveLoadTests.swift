@@ -32,6 +32,13 @@ import Testing
         #expect(!fixture.service.isBusy)
     }
 
+    @Test func `local reads make a node busy too`() async throws {
+        let fixture = makeFixture()
+        for _ in 0..<20 { _ = try await fixture.service.readLocal(key("a"), as: .everything, lease: fixture.lease) }
+        advance(1_000)
+        #expect(fixture.service.isBusy)
+    }
+
     /// The deletes get no result before their timeout, so only the first window of them starts.
     @Test(arguments: [(0, 256), (20, 32)])
     func `a prefix delete has fewer deletes in flight on a busy node`(requests: Int, inFlight: Int) async throws {

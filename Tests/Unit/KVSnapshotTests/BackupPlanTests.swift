@@ -87,6 +87,16 @@ import Testing
         #expect(next([]) == "cut")
     }
 
+    @Test func `a busy node gets one request at a time until a node is short of memory`() {
+        var plan = Plan(partitions: 4..<7, now: 0)
+        func next(_ inFlight: Set<Int>) -> String { "\(plan.next(now: 0, inFlight: inFlight, isNodeBusy: true))" }
+        #expect(next([]).hasPrefix("fetch(partition: 4") && next([4]) == "receive")
+        plan.polled(urgent: [6], now: 0)
+        #expect(next([4]).hasPrefix("fetch(partition: 6"))
+        plan.polled(urgent: [], now: 0)
+        #expect(next([4]) == "receive")
+    }
+
     @Test func `copying waits for the output until a node is short of memory`() {
         let run = Run()
         run.isOutputFull = true
