@@ -253,7 +253,9 @@ class OutageTests(Case):
         self.start_with_flushed_data()
         body = "BEGIN RAISE disk_full; END"
         database.query(f"CREATE OR REPLACE FUNCTION refuse() RETURNS trigger LANGUAGE plpgsql AS $${body}$$")
-        database.query("CREATE TRIGGER is_full BEFORE INSERT ON a EXECUTE FUNCTION refuse()")
+        # The node flushes its own state soon after its start. That must not fail before a write is acknowledged.
+        is_value = "encode(NEW.key, 'escape') ~ 'key[0-9]'"
+        database.query(f"CREATE TRIGGER is_full BEFORE INSERT ON a FOR ROW WHEN ({is_value}) EXECUTE FUNCTION refuse()")
         self.assertGreater(self.overwrite_all(), 0)
         server = self.cluster.servers["worker1"]
         self.assertEqual(server.stop(120), 1, server.log_end())
