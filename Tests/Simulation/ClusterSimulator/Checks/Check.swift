@@ -12,6 +12,7 @@ struct Check {
     static var all: [Check] {
         SeedChecks.all + SlowLinkChecks.all + LeftBehindChecks.all + GrowthChecks.all + MoveSpaceChecks.all
             + CorruptListingChecks.all + ExpiredListingChecks.all + ExtremeMessageChecks.all + ClockChecks.all
+            + IsolatedCutChecks.all
     }
 }
 
