@@ -22,6 +22,8 @@ PLACE = "/srv/kv"
 
 BLOCK = re.compile(r"<!--(?P<comment>.*?)-->|^ *```(?P<kind>\w*)\n(?P<text>.*?)^ *```$", re.DOTALL | re.MULTILINE)
 WORDS = re.compile(r"(?P<any> ?…)|(?P<hex>\b(?=[0-9a-f]*[0-9])[0-9a-f]{12,}\b)|(?P<number>[0-9]+(?:[.,:][0-9]+)*)")
+WAITING = re.compile(r"^waiting for partition \d+, because a restore .*\n", re.MULTILINE)
+"""A restore prints this note only if an election is slow, so no page can show it."""
 
 
 @dataclasses.dataclass
@@ -161,7 +163,7 @@ def compare(page: Page, output: list[str]) -> list[str]:
         if 2 * number + 1 >= len(output):
             found.append(f"{page.name}: $ {command.text}\nhas not ended after {PAGE_SECONDS} s\n{output[-1]}")
             break
-        printed = output[2 * number]
+        printed = WAITING.sub("", output[2 * number])
         wrong = difference(command, int(output[2 * number + 1]), printed)
         if wrong:
             found.append(f"{page.name}: $ {command.text}\n{wrong}")
