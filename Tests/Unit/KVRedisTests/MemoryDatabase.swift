@@ -14,6 +14,8 @@ final class MemoryDatabase: RecordSource, CommandEnvironment {
     /// The numbers of records that the last group commit read and wrote.
     private(set) var reads = 0
     private(set) var writes = 0
+    /// The number of batches in which it read them.
+    private(set) var readBatches = 0
     private var sequence: UInt64 = 0
 
     func waiterCount(for key: Bytes, in database: Int, type: ValueType, group: Bytes?, before ticket: UInt64?) -> Int {
@@ -24,6 +26,7 @@ final class MemoryDatabase: RecordSource, CommandEnvironment {
 
     func read(_ keys: [Key]) -> [Record?] {
         reads += keys.count
+        readBatches += 1
         return keys.map { records[$0] }
     }
 
@@ -36,7 +39,7 @@ final class MemoryDatabase: RecordSource, CommandEnvironment {
     /// Stores the writes of `body`, unless it throws.
     func commit<Result>(_ body: (CommandContext) throws -> Result) rethrows -> Result {
         sequence += 1
-        (reads, writes) = (0, 0)
+        (reads, writes, readBatches) = (0, 0, 0)
         let set = RecordSet(source: self, now: now, limits: limits)
         let keyspace = Keyspace(records: set, layout: layout, seed: sequence << 32)
         let context = CommandContext(keyspace: keyspace, environment: self, database: database, version: version)

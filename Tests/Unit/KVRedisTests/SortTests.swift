@@ -51,6 +51,18 @@ import Testing
             """)
     }
 
+    @Test func patternsReadTheirKeysInBatches() {
+        let elements = 0..<1_000
+        for element in elements {
+            redis("rpush", "l", element)
+            redis("mset", "w:\(element)", -element, "a:\(element)", "a\(element)", "b:\(element)", "b\(element)")
+        }
+        let expected = elements.reversed().flatMap { ["a\($0)", "\($0)", "b\($0)"] }
+        let reply = redis("sort", "l", "by", "w:*", "get", "a:*", "get", "#", "get", "b:*")
+        #expect(reply == .array(expected.map { .optional(Array($0.utf8)) }))
+        #expect(redis.readBatches < 30)
+    }
+
     @Test func repeatedLookupsAreLimited() throws {
         try store(["w:a": String(repeating: "1", count: 100)])
         redis.expectTranscript("rpush l" + String(repeating: " a", count: 20))

@@ -46,12 +46,9 @@ enum SortCommands {
             try context.budget.chargeCommandMemory(
                 selected.count * (getPatterns.count - 1) * Footprint.elementReferences)
             var values: [Bytes?] = []
-            for element in selected {
-                for pattern in getPatterns {
-                    let value = try lookup.value(of: pattern, for: element)
-                    try replyBudget.addBytes(value?.count ?? 0)
-                    values.append(value)
-                }
+            try lookup.forEachValue(of: getPatterns, for: selected) { value in
+                try replyBudget.addBytes(value?.count ?? 0)
+                values.append(value)
             }
             guard let destination else { return .array(values.map(Reply.optional)) }
             let list = TreeCollection(replacing: destination, as: .list, context)
@@ -85,7 +82,9 @@ enum SortCommands {
             let elements = try elements(context) { 0..<$0 }
             try context.budget.chargeCommandMemory(elements.count * Footprint.elementReferences / 2)
             var lookup = SortLookup(context)
-            let weights = try elements.map { try lookup.value(of: self.byPattern, for: $0) }
+            var weights: [Bytes?] = []
+            weights.reserveCapacity(elements.count)
+            try lookup.forEachValue(of: [byPattern], for: elements) { weights.append($0) }
             let precedes: (Int, Int) -> Bool
             if isAlphabetical {
                 precedes = { left, right in

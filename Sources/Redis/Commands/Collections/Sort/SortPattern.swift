@@ -21,29 +21,54 @@ enum SortPattern {
     }
 
     var readsKeys: Bool { if case .key = self { true } else { false } }
+
+    /// The key that the pattern reads for an element; `nil` if it reads none, or the key is too long.
+    func key(for element: Bytes, maximumBytes: Int) -> Bytes? {
+        guard case .key(let prefix, let suffix, _) = self, prefix.count + element.count + suffix.count <= maximumBytes
+        else { return nil }
+        return prefix + element + suffix
+    }
 }
 
 /// Resolves the patterns of one SORT command, and limits the total bytes that it looks up. The request's limit on bytes
 /// read does not bound these lookups, because a list may repeat an element, so that one record is looked up many times.
 struct SortLookup {
+    private static let batchSize: Int = 256
+
     private let context: CommandContext
     private var lookedUpBytes = 0
 
     init(_ context: CommandContext) { self.context = context }
 
-    /// Looks up the pattern's value for an element. Returns `nil` if the key or field is missing, or the key has
-    /// another type.
-    mutating func value(of pattern: SortPattern, for element: Bytes) throws -> Bytes? {
+    /// Passes each pattern's value for the first element to `body`, then those for the second, and so on. A value is
+    /// `nil` if the key or field is missing, or the key has another type.
+    mutating func forEachValue(of patterns: [SortPattern], for elements: [Bytes], _ body: (Bytes?) throws -> Void)
+        throws
+    {
+        let count: Int = elements.count * patterns.count
+        for start in stride(from: 0, to: count, by: Self.batchSize) {
+            let batch: Range<Int> = start..<min(start + Self.batchSize, count)
+            // On the worker thread, each separate read is a round trip to the event loop. Long keys are left out,
+            // because their stored form contains a hash, which is too expensive to compute twice.
+            let keys: [Bytes] = batch.compactMap {
+                patterns[$0 % patterns.count].key(for: elements[$0 / patterns.count], maximumBytes: 256)
+            }
+            try context.keyspace.prefetch(keys, in: context.database)
+            for index in batch {
+                try body(try value(of: patterns[index % patterns.count], for: elements[index / patterns.count]))
+            }
+        }
+    }
+
+    private mutating func value(of pattern: SortPattern, for element: Bytes) throws -> Bytes? {
         try context.budget.spend(Work.perValue)
         switch pattern {
         case .element: return element
         case .constant: return nil
-        case .key(let prefix, let suffix, let field):
-            let keyLength = prefix.count + element.count + suffix.count
-            guard keyLength <= CommandLimits.maximumKeyBytes else { return nil }
-            let key = prefix + element + suffix
+        case .key(_, _, let field):
+            guard let key = pattern.key(for: element, maximumBytes: CommandLimits.maximumKeyBytes) else { return nil }
             let entry = try context.get(key)
-            try chargeBytes(keyLength + (field?.count ?? 0) + (entry?.payload.count ?? 0))
+            try chargeBytes(key.count + (field?.count ?? 0) + (entry?.payload.count ?? 0))
             guard let entry, entry.type == (field == nil ? .string : .hash) else { return nil }
             guard let field else { return entry.payload }
             let value = try context.budget.withTemporaryMemory { [context] in
