@@ -68,8 +68,11 @@ public struct SimulatedStore: ReplicaStore {
     private var stateAt: UInt64 = 0
     /// The version of the last tombstone that was purged, for each key.
     private(set) var purgedVersions: [Key: Version] = [:]
-    /// The versions that the last sync purged or wiped from the disk, including those that it had just written.
+    /// The versions that the last sync purged or wiped from the disk, including those that it had just written, and
+    /// those that were falsified after the first of its changes was staged.
     private var passed: [Key: Version] = [:]
+    /// The versions that `falsify` took from the disk, each with the number of changes that were staged by then.
+    private var falsified: [(key: Key, version: Version, appended: UInt64)] = []
     /// The digest after each staged change.
     private var stagedDigests: [PartitionDigest] = []
     /// The keys that the scrub has reported, until they are replaced or the process exits.
@@ -218,6 +221,7 @@ public struct SimulatedStore: ReplicaStore {
         guard visible.slots[key] == disk.slots[key], disk.slots[key]?.record != record, !staged.contains(.wipe),
             disk.slots[key]?.corruption == nil
         else { return false }
+        if let lost = disk.slots[key]?.record.version { falsified.append((key, lost, appended)) }
         disk.slots[key] = record.map { Slot(record: $0) }
         visible.slots[key] = disk.slots[key]
         return true
@@ -230,7 +234,8 @@ public struct SimulatedStore: ReplicaStore {
     }
 
     /// Whether the disk has this version of the key or a newer one, or had it briefly during the last sync, before that
-    /// sync applied a purge or a wipe. An acknowledgement is then as valid as if it had been sent at that moment.
+    /// sync applied a purge or a wipe. An acknowledgement is then as valid as if it had been sent at that moment. The
+    /// same holds for a version that was falsified while a message may have been waiting for the last sync.
     public func reached(_ key: Key, _ version: Version) -> Bool {
         (disk.slots[key].map { $0.record.version >= version } ?? false) || (passed[key].map { $0 >= version } ?? false)
     }
@@ -249,6 +254,8 @@ public struct SimulatedStore: ReplicaStore {
             }
             Self.apply(change, to: &disk)
         }
+        falsified.removeAll { $0.appended <= durable }
+        for lost in falsified { passed[lost.key] = max(passed[lost.key] ?? .zero, lost.version) }
         staged.removeFirst(count)
         if count > 0 { disk.digest = stagedDigests[count - 1] }
         stagedDigests.removeFirst(count)
@@ -262,7 +269,7 @@ public struct SimulatedStore: ReplicaStore {
         appended = durable
         stateAt = durable
         visible = disk
-        (stagedDigests, reported) = ([], [])
+        (stagedDigests, reported, falsified) = ([], [], [])
     }
 
     /// Replaces the disk.

@@ -45,6 +45,24 @@ import KVSimulator
         #expect(!store.reached(key, record(1).version))
     }
 
+    /// The case of seed 273293 of `controller`: a reply names a durable record and waits for a slow sync. Meanwhile the
+    /// record is reverted, and a newer one is staged.
+    @Test func aFalsifiedRecordCountsOnlyForMessagesThatWereWaiting() {
+        var store = store()
+        store.put(key, record(2), replacing: .absent)
+        store.syncAll()
+        store.save(store.state)
+        store.falsify(key, as: record(1))
+        store.save(store.state)
+        store.put(key, record(3), replacing: .found(record(1).version))
+        #expect(!store.reached(key, record(2).version))
+        store.sync(upTo: 2)
+        #expect(store.reached(key, record(2).version))
+        #expect(!store.reached(key, record(3).version))
+        store.sync(upTo: 3)
+        #expect(!store.reached(key, record(2).version))
+    }
+
     /// The case of seeds 10075775 and 10162393 of `disks`: a corrupt record must not count as repaired before the newer
     /// one is on the disk. Otherwise another disk may be lost while a crash brings the corrupt record back, which no
     /// replication survives.
