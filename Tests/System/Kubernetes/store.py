@@ -121,13 +121,16 @@ class Store:
         keys, items = len(self.load.keys), len(self.load.items)
         eventually(lambda: len(self.load.keys) > keys + 50 and len(self.load.items) > items + 10, "writes")
 
+    def has_finished_moves(self):
+        """Between two rounds of a rebalance, no partition may be moving or queued, but the task is still listed."""
+        moves = json.loads(self.kv("moves", "-o", "json"))
+        return not (moves["work"] or moves["summary"]["moving"] or moves["summary"]["waiting"])
+
     def without_outage(self, change, count=3):
         before = len(self.load.keys), len(self.load.items)
         with Mirror(self.load, self.token, self.lab.directory / "ca.crt") as mirror, self.load:
             change()
-            # Between two batches of moves, this line continues with the number of queued partitions.
-            idle = "no moves in progress"
-            eventually(lambda: idle in self.shell("kv moves 2>&1").splitlines(), "the end of the moves", 300)
+            eventually(self.has_finished_moves, "the end of the moves", 300)
             self.status()
         errors = dict(self.load.errors)
         say(f"  {len(self.load.keys) - before[0]} puts, {len(self.load.items) - before[1]} pushes, errors: {errors}")
